@@ -85,8 +85,7 @@ mod tests {
         let written = Written::from_file("server.properties", file.as_bytes()).unwrap();
         assert_eq!(
             with_variables_resolved(written).unwrap_err(),
-            "server.properties:3: log.dirs: ${env:NO_SUCH_NAME} stands for nothing: the environment has no variable \
-             NO_SUCH_NAME"
+            "server.properties:3: log.dirs: ${env:NO_SUCH_NAME} cannot be resolved: the environment variable NO_SUCH_NAME is not set"
         );
     }
 }

@@ -391,7 +391,7 @@ mod tests {
             Service::SQL.mismatch(&ServiceClient::new(address), &io::Error::new(kind, text))
         };
         for (address, text, expected) in [
-            ("a:1", "the answer is not HTTP", "use https://a:1"),
+            ("a:1", "the response is not valid HTTP", "use https://a:1"),
             ("https://a:1", "the port speaks no TLS", "use http://a:1"),
             ("https://a:1", "invalid peer certificate: BadSignature", "ssl.truststore.location"),
         ] {

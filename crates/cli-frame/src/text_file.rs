@@ -83,7 +83,7 @@ mod tests {
         assert_eq!(read("\u{feff}[1]\r\n".as_bytes()).as_deref(), Ok("[1]\r\n"));
         let error = read(b"{\n\"note\": \"Z\xfcrich\"}").expect_err("Latin-1");
         assert!(
-            error.starts_with(&format!("{name}: line 2, column 11: the byte 0xFC is not UTF-8")),
+            error.starts_with(&format!("{name}: line 2, column 11: the byte 0xFC is not valid UTF-8")),
             "{error}"
         );
         fs::remove_file(&file).unwrap();

@@ -265,7 +265,7 @@ fn tables_go_in_and_out() {
         "consume absent --output DIR/absent.csv",
     ];
     expect![[r#"
-        broken.csv: line 4: "n/a" in "price" is among numbers; --null='n/a' makes it null, --text price keeps the column as text.
+        broken.csv: line 4: "n/a" in "price" is in a column of numbers; use --null='n/a' to treat it as null, or --text price to keep the column as text.
         No record was sent.
         exit 1
         exit 0

@@ -169,8 +169,9 @@ fn top_members(file: &str, text: &str, problems: &mut Vec<Problem>) -> Vec<Membe
         match document.content {
             Content::Mapping(members) => all.extend(members),
             Content::Null => {}
-            _ => problems
-                .push(Place::new(file, document.line).problem("a file begins with a key such as topics:")),
+            _ => problems.push(
+                Place::new(file, document.line).problem("a file must begin with a key such as topics:"),
+            ),
         }
     }
     all
@@ -272,14 +273,14 @@ mod tests {
             &expect![[r#"
                 a.yaml:1: unknown key topic; did you mean topics?
                 a.yaml:4: unknown key nmae; did you mean name?
-                a.yaml:6: partitions must be a whole number from 1 on, not many
+                a.yaml:6: partitions must be a positive integer, not many
                 a.yaml:7: unknown key replicationFactor; did you mean replication-factor?
                 a.yaml:8: unknown key retention.ms; settings belong under the key settings
                 a.yaml:9: the key name is missing
                 a.yaml:12: allow cannot be Raed; did you mean Read?
                 a.yaml:13: the key name belongs in ottla.yaml at the top of the folder
-                b.sql:2: the variable host has no value; give it one with --env or --var host=VALUE
-                c.yaml:1: a file begins with a key such as topics:
+                b.sql:2: the variable host has no value; set it with --env or --var host=VALUE
+                c.yaml:1: a file must begin with a key such as topics:
             "#]],
         );
     }

@@ -44,7 +44,8 @@ pub fn check_name(name: &str) -> Result<(), String> {
         return Ok(());
     }
     Err(format!(
-        "the name of a project begins with a letter or digit, and has up to {NAME_LENGTH_MAX} of a-z, A-Z, 0-9, '.', '_' and '-'"
+        "a project name must begin with a letter or digit, and have at most {NAME_LENGTH_MAX} characters \
+         from a-z, A-Z, 0-9, '.', '_' and '-'"
     ))
 }
 
@@ -71,7 +72,8 @@ impl Project {
             selection.profile.as_ref().filter(|_| project.environment.is_none() && !names.is_empty())
         {
             project.warning = Some(Problem::general(format!(
-                "no environment has the name of the profile {profile}, so the variables have their defaults; --env selects one of: {}",
+                "no environment has the name of the profile {profile}, so the variables use their \
+                 defaults; use --env to select one of: {}",
                 names.join(", ")
             )));
         }

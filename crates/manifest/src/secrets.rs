@@ -44,7 +44,7 @@ pub(crate) fn check_name(name: &str) -> Result<(), String> {
     if !name.is_empty() && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_') {
         return Ok(());
     }
-    Err("the name of a secret has only letters, digits and _, since it is part of an environment variable"
+    Err("a secret name may contain only letters, digits and _, because it is part of an environment variable name"
         .to_owned())
 }
 

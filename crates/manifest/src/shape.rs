@@ -192,10 +192,10 @@ impl Shape {
     const fn expected(&self) -> &'static str {
         match self {
             Self::Text | Self::Secret | Self::Setting(_) => {
-                "a text; put it in quotes if it is empty, null or has braces"
+                "a string; put it in quotes if it is empty, null or has braces"
             }
             Self::Choice(_) => "a word",
-            Self::Count => "a whole number from 1 on",
+            Self::Count => "a positive integer",
             Self::Boolean => "true or false",
             Self::List(_) => "a list, in which each item begins with -",
             Self::Mapping(_) | Self::Object(_) | Self::Any => "a mapping, with lines of the form KEY: VALUE",

@@ -43,7 +43,7 @@ impl Variables {
     /// Replaces variables by their values, and secrets by [references](secrets::reference).
     pub(crate) fn expand(&self, text: &str, secrets: Secrets) -> Result<String, String> {
         if text.contains('\0') {
-            return Err("a value cannot have a null character".to_owned());
+            return Err("a value cannot contain a null character".to_owned());
         }
 
         let mut expanded = String::with_capacity(text.len());
@@ -53,7 +53,7 @@ impl Variables {
             rest = after;
             if dollars.len() % 2 == 1 {
                 let (placeholder, after) =
-                    after[1..].split_once('}').ok_or("a variable lacks its closing brace")?;
+                    after[1..].split_once('}').ok_or("a variable is missing its closing brace")?;
                 expanded += &self.value(placeholder, secrets)?;
                 rest = after;
             }
@@ -75,7 +75,7 @@ impl Variables {
         match self.0.get(name) {
             Some(Some(value)) => Ok(value.clone()),
             Some(None) => {
-                Err(format!("the variable {name} has no value; give it one with --env or --var {name}=VALUE"))
+                Err(format!("the variable {name} has no value; set it with --env or --var {name}=VALUE"))
             }
             None => Err(self.undeclared(name)),
         }

@@ -102,16 +102,18 @@ fn resolve(
     let others = Vec::from_iter(others.into_iter().take(5)).join("; ");
     group.problem = match (chosen, known.dn.as_str(), others.as_str()) {
         (Some(_), _, "") if !group.doubtful.is_empty() => {
-            "it contains a mailing list, to whose recipients only its denials apply".to_owned()
+            "it contains a mailing list; only the group's deny ACLs apply to the list's recipients".to_owned()
         }
         (Some(_), _, "") | (None, "", "") => String::new(),
-        (Some(chosen), ..) => format!("it means {}, and only its denials apply to {others}", chosen.dn),
+        (Some(chosen), ..) => format!("the name resolves to {}; only deny ACLs apply to {others}", chosen.dn),
         (None, "", _) if eligible.is_empty() => {
-            format!("it is not a security group, so only its denials apply to {others}")
+            format!("it is not a security group, so only deny ACLs apply to {others}")
         }
-        (None, "", _) => format!("several groups have this name, so only its denials apply to {others}"),
-        (None, dn, "") => format!("the directory no longer has {dn}"),
-        (None, dn, _) => format!("it meant the security group {dn}, and only its denials apply to {others}"),
+        (None, "", _) => format!("several groups have this name, so only deny ACLs apply to {others}"),
+        (None, dn, "") => format!("{dn} no longer exists in the directory"),
+        (None, dn, _) => format!(
+            "the name previously resolved to the security group {dn}; only deny ACLs apply to {others}"
+        ),
     };
     Ok(group)
 }

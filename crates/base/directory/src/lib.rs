@@ -94,16 +94,18 @@ impl Directory {
         if let Some(url) =
             settings.urls.iter().find(|url| !url.starts_with("ldap://") && !url.starts_with("ldaps://"))
         {
-            return Err(DirectoryError(format!("{url} begins neither with ldap:// nor with ldaps://")));
+            return Err(DirectoryError(format!("{url} must begin with ldap:// or ldaps://")));
         }
         for Entries { filter, .. } in settings.groups.iter().chain([&settings.users]) {
             if filter.contains("{0}") {
                 return Err(DirectoryError(format!(
-                    "{filter} has a placeholder: leave that condition out, since the node adds the name"
+                    "{filter} has a placeholder: remove that condition, because the node adds the name condition itself"
                 )));
             }
             if ldap3::parse_filter(format!("(&{filter}(cn=a))")).is_err() {
-                return Err(DirectoryError(format!("{filter} is not a filter such as (objectClass=person)")));
+                return Err(DirectoryError(format!(
+                    "{filter} is not a valid LDAP filter, such as (objectClass=person)"
+                )));
             }
         }
         Ok(Self {
@@ -138,7 +140,7 @@ impl Directory {
 
         let name = user.split_once('\\').map_or(user, |(_, name)| name);
         self.ask_for_login(|session| match self.find(session, name, now_ms)? {
-            None => Ok(Err("the directory has no such user, or several".to_owned())),
+            None => Ok(Err("the directory has no such user, or several users with this name".to_owned())),
             Some((_, account)) if account.is_disabled => {
                 Ok(Err("the account is disabled or has expired".to_owned()))
             }
@@ -236,6 +238,6 @@ impl Directory {
                 Err(cause) => causes.push(format!("{url}: {cause}")),
             }
         }
-        Err(DirectoryError(format!("the directory cannot be asked: {}", causes.join("; "))))
+        Err(DirectoryError(format!("the LDAP directory cannot be queried: {}", causes.join("; "))))
     }
 }

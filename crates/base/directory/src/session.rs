@@ -152,7 +152,7 @@ impl Session {
                 // Active Directory has this code for all causes, and names the real one in its text.
                 let has_other_cause = result.text.contains(", data ") && !result.text.contains(", data 52e");
                 Ok(Some(BindRefusal {
-                    text: format!("the directory answers {result}"),
+                    text: format!("the LDAP directory returned {result}"),
                     is_wrong_password: code == INVALID_CREDENTIALS && !has_other_cause,
                 }))
             }
@@ -185,7 +185,7 @@ impl Session {
                     is_paged = false;
                     continue;
                 }
-                _ => return Err(format!("a search below {base} ends with {result}")),
+                _ => return Err(format!("the LDAP search under {base} failed with {result}")),
             }
 
             let paging = result
@@ -203,7 +203,7 @@ impl Session {
 impl Search for Session {
     fn search(&mut self, base: &str, filter: &str, attributes: &[&str]) -> Result<Vec<Entry>, String> {
         let found = self.ask(base, Scope::Subtree, filter, attributes)?;
-        found.ok_or_else(|| format!("it has no entry {base}, or hides it"))
+        found.ok_or_else(|| format!("the entry {base} does not exist or is not visible"))
     }
 
     fn read(&mut self, dn: &str, attributes: &[&str]) -> Result<Option<Entry>, String> {

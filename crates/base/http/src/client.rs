@@ -328,7 +328,7 @@ impl HttpClient {
             request = request.header(name, value.as_bytes());
         }
         let mut request: Request = request.body(Bytes::copy_from_slice(body).into()).map_err(|error| {
-            let problem = format!("a header or the path holds a line end, or is malformed: {error}");
+            let problem = format!("a header or the path contains a line break, or is malformed: {error}");
             io::Error::new(io::ErrorKind::InvalidInput, problem)
         })?;
         request.headers_mut().insert(CONTENT_LENGTH, body.len().into());
@@ -388,7 +388,7 @@ impl HttpClient {
         let read = async {
             while read_more(&mut incoming, &mut body).await? {
                 if body.len() as u64 >= bytes_max {
-                    let problem = format!("the answer has {bytes_max} bytes or more");
+                    let problem = format!("the response reached the size limit of {bytes_max} bytes");
                     return Err(io::Error::new(io::ErrorKind::FileTooLarge, problem));
                 }
             }

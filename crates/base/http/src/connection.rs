@@ -101,7 +101,7 @@ impl Connection {
                 }
                 Ok(Err(_)) => Failure::Other(malformed()),
                 Err(_) if !left.is_zero() => continue,
-                Err(_) if is_writing => Failure::Other(late("the server does not read the request", limit)),
+                Err(_) if is_writing => Failure::Other(late("the server is not reading the request", limit)),
                 Err(_) => Failure::Other(late("no answer", limit)),
             });
         }
@@ -120,15 +120,16 @@ pub(crate) fn late(what: &str, limit: Duration) -> io::Error {
 }
 
 fn malformed() -> io::Error {
-    io::Error::new(io::ErrorKind::InvalidData, "the answer is not HTTP, or cut off")
+    io::Error::new(io::ErrorKind::InvalidData, "the response is not valid HTTP, or is truncated")
 }
 
 fn cause_of_close(error: &hyper::Error) -> io::Error {
     match error.source().and_then(|cause| cause.downcast_ref::<io::Error>()) {
         Some(cause) => io::Error::new(cause.kind(), cause.to_string()),
-        None => {
-            io::Error::new(io::ErrorKind::UnexpectedEof, "the server closed the connection without an answer")
-        }
+        None => io::Error::new(
+            io::ErrorKind::UnexpectedEof,
+            "the server closed the connection without a response",
+        ),
     }
 }
 

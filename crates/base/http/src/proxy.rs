@@ -96,7 +96,8 @@ fn from_variables(
     let found = Matcher::builder().all(url.trim()).build().intercept(&target);
     let Some(found) = found.filter(|found| found.uri().scheme_str() == Some("http")) else {
         return Err(io::Error::other(format!(
-            "{variable} names no HTTP proxy: write http://HOST:PORT or http://USER:PASSWORD@HOST:PORT, or add {host} to NO_PROXY"
+            "{variable} is not a valid HTTP proxy URL: specify http://HOST:PORT or \
+             http://USER:PASSWORD@HOST:PORT, or add {host} to NO_PROXY"
         )));
     };
     let authorization = found.basic_auth().and_then(|value| value.to_str().ok()).map(str::to_owned);
@@ -149,8 +150,8 @@ mod tests {
             ("ALL_PROXY=q:1", "http://keycloak", "direct"),
             ("ALL_PROXY=q:1", "http://es.shop.svc.cluster.local", "direct"),
             ("ALL_PROXY=q:1", "http://[::1]", "direct"),
-            ("ALL_PROXY=socks5://q:1", "http://a.example", "ALL_PROXY names no HTTP proxy"),
-            ("http_proxy=ftp://q:1", "http://a.example", "http_proxy names no HTTP proxy"),
+            ("ALL_PROXY=socks5://q:1", "http://a.example", "ALL_PROXY is not a valid HTTP proxy URL"),
+            ("http_proxy=ftp://q:1", "http://a.example", "http_proxy is not a valid HTTP proxy URL"),
             ("http_proxy=ftp://q:1 NO_PROXY=a.example", "http://a.example", "direct"),
         ] {
             let value = |name: &str| {

@@ -95,7 +95,7 @@ impl HttpStream {
                 return Ok((!rest.is_empty()).then(|| String::from_utf8_lossy(&rest).into_owned()));
             }
             if self.buffer.len() > LINE_BYTES_MAX {
-                return Err(io::Error::new(io::ErrorKind::InvalidData, "a line of the answer is too long"));
+                return Err(io::Error::new(io::ErrorKind::InvalidData, "a line of the response is too long"));
             }
             self.read_more().await?;
         }

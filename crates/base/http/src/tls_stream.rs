@@ -47,7 +47,9 @@ fn explain(error: &io::Error, host: &str) -> String {
     match error.get_ref().and_then(|inner| inner.downcast_ref::<Error>()) {
         // A certificate that signs itself counts as that of an authority.
         Some(Error::InvalidCertificate(CertificateError::UnknownIssuer | CertificateError::Other(_))) => {
-            format!("the certificate of {host} is not trusted: add it or its authority to the trust store")
+            format!(
+                "the certificate of {host} is not trusted: add it or its CA certificate to the trust store"
+            )
         }
         Some(Error::InvalidCertificate(
             CertificateError::Expired | CertificateError::ExpiredContext { .. },
@@ -57,7 +59,7 @@ fn explain(error: &io::Error, host: &str) -> String {
         Some(Error::InvalidMessage(InvalidMessage::InvalidContentType)) => {
             "the port speaks no TLS".to_owned()
         }
-        Some(error) => format!("TLS with {host} fails: {error}"),
-        None => format!("TLS with {host} fails: {error}"),
+        Some(error) => format!("TLS with {host} failed: {error}"),
+        None => format!("TLS with {host} failed: {error}"),
     }
 }

@@ -27,8 +27,8 @@ pub struct Properties {
 /// is left out because it may be a password.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "line {line}: {key} is written in UTF-8, but read as ISO 8859-1 as in Java, which changes its non-ASCII characters; write them as \
-     \\uXXXX"
+    "line {line}: {key} is encoded in UTF-8, but is read as ISO 8859-1 as in Java, which changes its \
+     non-ASCII characters; write them as \\uXXXX"
 )]
 pub struct Misread {
     /// Number of the entry's first line, from 1.
@@ -54,7 +54,7 @@ pub enum Problem {
     #[error("malformed \\uxxxx encoding, four hexadecimal digits must follow \\u")]
     MalformedEscape,
     /// Half of a surrogate pair. Java accepts it, but it is no valid character.
-    #[error("\\u escape of half a surrogate pair, the other half must follow it")]
+    #[error("incomplete surrogate pair: a second \\u escape must follow")]
     LoneSurrogate,
     /// Bytes that are no text.
     #[error("{0}; save the file as UTF-8")]

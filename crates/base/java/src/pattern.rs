@@ -68,7 +68,7 @@ impl Syntax {
                         Some('\'') if characters.peek() == Some(&'\'') => literal.extend(characters.next()),
                         Some('\'') => break,
                         Some(other) => literal.push(other),
-                        None => return error("a quote without an end"),
+                        None => return error("an unterminated quote"),
                     }
                 },
                 letter if letter.is_ascii_alphabetic() => {

@@ -144,7 +144,7 @@ impl JavaRegex {
 }
 
 fn too_long(error: fancy_regex::Error) -> JavaRegexError {
-    JavaRegexError(format!("the pattern takes too long: {error}"))
+    JavaRegexError(format!("the pattern takes too long to match: {error}"))
 }
 
 impl<'t> JavaMatch<'t> {

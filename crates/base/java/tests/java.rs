@@ -51,7 +51,7 @@ fn errors_name_the_line_without_its_text() {
     let refused = Properties::parse(b"a=1\npassword=\\\n \\u12x4").expect_err("malformed").to_string();
     assert_eq!(refused, "line 2: malformed \\uxxxx encoding, four hexadecimal digits must follow \\u");
     let refused = Properties::parse(b"a=\\ud83d").expect_err("half a character").to_string();
-    assert_eq!(refused, "line 1: \\u escape of half a surrogate pair, the other half must follow it");
+    assert_eq!(refused, "line 1: incomplete surrogate pair: a second \\u escape must follow");
 }
 
 /// The expected lines were written by `Properties.store`.
@@ -97,8 +97,7 @@ fn utf8_is_read_as_in_java_and_reported() {
     assert_eq!(
         misread,
         [
-            "line 3: group.id is written in UTF-8, but read as ISO 8859-1 as in Java, which changes its non-ASCII characters; \
-             write them as \\uXXXX"
+            "line 3: group.id is encoded in UTF-8, but is read as ISO 8859-1 as in Java, which changes its non-ASCII characters; write them as \\uXXXX"
         ]
     );
     for plain in [latin_1("group.id=Zürich"), b"group.id=Z\\u00fcrich".to_vec()] {

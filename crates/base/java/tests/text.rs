@@ -61,12 +61,12 @@ fn errors_name_line_and_column() {
     let error = |bytes: &[u8]| decode(bytes).expect_err("no text").to_string();
     assert_eq!(
         error(b"a\r\n\xc3\xa4Z\xfcrich"),
-        "line 2, column 3: the byte 0xFC is not UTF-8, but of another encoding; save the file as UTF-8"
+        "line 2, column 3: the byte 0xFC is not valid UTF-8; save the file as UTF-8"
     );
     assert!(error(b"a\n\xfc").starts_with("line 2, column 1:"));
     assert!(error(b"\xfc").starts_with("line 1, column 1:"));
-    assert!(error(b"\xff\xfea\0b").starts_with("line 1, column 2: half a character of UTF-16"));
-    assert!(error(b"\xff\xfe\x00\xd8a\0").starts_with("line 1, column 1: half a character of UTF-16"));
+    assert!(error(b"\xff\xfea\0b").starts_with("line 1, column 2: incomplete UTF-16 character"));
+    assert!(error(b"\xff\xfe\x00\xd8a\0").starts_with("line 1, column 1: incomplete UTF-16 character"));
     assert!(error(b"\xff\xfe\0\0a\0\0\0").contains("UTF-32"));
 }
 

@@ -21,7 +21,7 @@ fn check_protection(message: &[u8]) -> Result<(), KerberosError> {
     match message {
         [protections, _, _, _, ..] if protections & NO_PROTECTION[0] != 0 => Ok(()),
         _ => Err(KerberosError(
-            "the other side requires Kerberos to protect all messages; use TLS for that".to_owned(),
+            "the peer requires Kerberos to sign or encrypt all messages, which is not supported; use TLS instead".to_owned(),
         )),
     }
 }

@@ -113,7 +113,7 @@ fn library() -> Result<&'static Library, KerberosError> {
     static LIBRARY: LazyLock<Result<Library, libloading::Error>> = LazyLock::new(Library::load);
     LIBRARY.as_ref().map_err(|error| {
         KerberosError(format!(
-            "Kerberos needs MIT's {FILE} ({error}): install the package libgssapi-krb5-2 or krb5-libs"
+            "Kerberos requires MIT's {FILE} ({error}): install the package libgssapi-krb5-2 or krb5-libs"
         ))
     })
 }
@@ -219,8 +219,9 @@ impl Credential {
     ) -> Result<Self, KerberosError> {
         let name =
             principal.map_or_else(Owned::no_name, |principal| Owned::name(principal, &PRINCIPAL_NAME))?;
-        let text =
-            |text: &str| CString::new(text).map_err(|_| KerberosError(format!("{text:?} has a zero byte")));
+        let text = |text: &str| {
+            CString::new(text).map_err(|_| KerberosError(format!("{text:?} contains a null byte")))
+        };
         let given = store.iter().filter(|(_, value)| !value.is_empty());
         let texts = given
             .map(|(key, value)| Ok([text(key)?, text(value)?]))
@@ -283,8 +284,9 @@ impl Context {
         let (name, library, context) =
             (Owned::name(target, &SERVICE_AT_HOST)?, self.owned.library, &raw mut self.owned.handle);
         // SAFETY: the handles are alive, the token outlives the call, and what is null is optional.
-        let (token, continues) =
-            library.call(&format!("no Kerberos login at {target}"), |minor, output| unsafe {
+        let (token, continues) = library.call(
+            &format!("Kerberos authentication with {target} failed"),
+            |minor, output| unsafe {
                 (library.gss_init_sec_context)(
                     minor,
                     credential.0.handle,
@@ -300,7 +302,8 @@ impl Context {
                     null_mut(),
                     null_mut(),
                 )
-            })?;
+            },
+        )?;
         self.is_established = !continues;
         Ok(token)
     }
@@ -330,7 +333,7 @@ impl Context {
 
     /// The client's principal.
     pub(crate) fn client(&mut self) -> Result<String, KerberosError> {
-        const WHAT: &str = "the ticket names no client";
+        const WHAT: &str = "the Kerberos ticket does not contain a client principal";
         let (library, mut name) = (self.owned.library, Owned::no_name()?);
         // SAFETY: the library checks the context, and all results but the name are optional.
         library.call(WHAT, |minor, _| unsafe {
@@ -371,7 +374,7 @@ impl Context {
         let verify = |minor, output| unsafe {
             (library.gss_unwrap)(minor, handle, &Buffer::of(signed), output, null_mut(), null_mut())
         };
-        Ok(library.call("a signature of Kerberos is wrong", verify)?.0)
+        Ok(library.call("a Kerberos signature is invalid", verify)?.0)
     }
 }
 

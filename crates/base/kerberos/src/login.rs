@@ -33,7 +33,7 @@ impl KerberosLogin {
         let (keytab, ticket_cache) = (path("useKeyTab", "keyTab"), path("useTicketCache", "ticketCache"));
         if keytab.is_none() && ticket_cache.is_none() {
             return Err(KerberosError(
-                "the login module needs useKeyTab=true or useTicketCache=true".to_owned(),
+                "the login module requires useKeyTab=true or useTicketCache=true".to_owned(),
             ));
         }
         let service = match (option("serviceName"), service) {
@@ -58,8 +58,10 @@ impl KerberosLogin {
 
     /// The keytab is opened for each login, so that new keys count at once.
     pub(crate) fn server_credential(&self) -> Result<Credential, KerberosError> {
-        let keytab =
-            self.keytab.as_deref().ok_or_else(|| KerberosError("a node needs useKeyTab=true".to_owned()))?;
+        let keytab = self
+            .keytab
+            .as_deref()
+            .ok_or_else(|| KerberosError("a node requires useKeyTab=true".to_owned()))?;
         Credential::acquire(self.principal.as_deref(), Usage::Accept, &[("keytab", keytab)])
     }
 

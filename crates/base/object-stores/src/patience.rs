@@ -49,7 +49,8 @@ impl Patience {
             }
             let left = self.limit.saturating_sub(began.elapsed());
             if left.is_zero() {
-                let message = format!("the store has failed for {} s: {error}", began.elapsed().as_secs());
+                let message =
+                    format!("the object store has been failing for {} s: {error}", began.elapsed().as_secs());
                 return Err(StoreError { message, ..error });
             }
             self.report_wait(left, &error);
@@ -62,7 +63,10 @@ impl Patience {
         let mut reported_at = self.reported_at.lock().unwrap_or_else(PoisonError::into_inner);
         if reported_at.is_none_or(|at| at.elapsed() >= REPORT_INTERVAL) {
             *reported_at = Some(Instant::now());
-            (self.report)(&format!("the store fails, and is tried for {} s more: {error}", left.as_secs()));
+            (self.report)(&format!(
+                "the object store request failed; retrying for another {} s: {error}",
+                left.as_secs()
+            ));
         }
     }
 }

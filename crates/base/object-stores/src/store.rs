@@ -234,7 +234,10 @@ impl Store {
             if found == wanted {
                 return Ok(pieces);
             }
-            let message = format!("it has {found} bytes from position {} on, and not {wanted}", range.start);
+            let message = format!(
+                "the object has only {found} bytes from position {}, but {wanted} were requested",
+                range.start
+            );
             Err(StoreError { kind: StoreErrorKind::TooShort, message })
         };
         self.repeated(read).await.map_err(|error| error.during("read", &self.address(key)))
@@ -401,7 +404,7 @@ impl Upload {
 fn path(key: &str) -> Result<Path, StoreError> {
     if !is_usable_key(key) {
         return Err(StoreError::other(
-            "a key must have no control characters, and no empty part, '.' or '..' between slashes",
+            "an object key must not contain control characters, or a path segment that is empty, '.' or '..'",
         ));
     }
     Ok(Path::parse(key).map_err(Error::from)?)

@@ -5,7 +5,7 @@ pub const ALLOWED_URLS: &str = "org.apache.kafka.sasl.oauthbearer.allowed.urls";
 
 /// A URL that is not in [`ALLOWED_URLS`].
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{key} does not name the URL: set it in the same file, or in KAFKA_OPTS by -D{key}={0}", key = ALLOWED_URLS)]
+#[error("{key} does not list the URL: set it in the same file, or in KAFKA_OPTS by -D{key}={0}", key = ALLOWED_URLS)]
 pub struct ForbiddenUrl(String);
 
 /// Checks that `allowed` contains a URL. Otherwise a changed configuration could make a process request any URL.

@@ -53,7 +53,7 @@ pub enum ClientError {
     #[error(transparent)]
     Unsendable(#[from] OauthError),
     /// The server's response does not follow the mechanism.
-    #[error("the server's answer to {mechanism} is malformed: {reason}")]
+    #[error("the server's response to {mechanism} is malformed: {reason}")]
     Malformed {
         /// The mechanism.
         mechanism: Mechanism,
@@ -61,7 +61,7 @@ pub enum ClientError {
         reason: &'static str,
     },
     /// The number of hash rounds is too small or too large.
-    #[error("the server asks for {0} rounds of hashing: expected {min} to {ITERATIONS_MAX}", min = ScramMechanism::ITERATIONS_MIN)]
+    #[error("the server requests {0} SCRAM iterations: expected {min} to {ITERATIONS_MAX}", min = ScramMechanism::ITERATIONS_MIN)]
     Iterations(i32),
     /// The server does not know the password, so it may be a false one.
     #[error("the server's signature is wrong: it does not know the password")]
@@ -70,7 +70,7 @@ pub enum ClientError {
     #[error("the server refuses the login: {0}")]
     Refused(String),
     /// The server sent another challenge after the end of the login.
-    #[error("the server sent more after the login had ended")]
+    #[error("the server sent more data after authentication had completed")]
     Ended,
 }
 
@@ -79,7 +79,7 @@ fn credentials_of(mechanism: Mechanism) -> &'static str {
         Mechanism::Plain => "a username and a password",
         Mechanism::Scram(_) => "a username and a password, or a delegation token",
         Mechanism::Oauthbearer => "a bearer token",
-        Mechanism::Gssapi => "a ticket of Kerberos",
+        Mechanism::Gssapi => "a Kerberos ticket",
     }
 }
 
@@ -166,7 +166,7 @@ impl ClientSession {
         match std::mem::replace(&mut self.state, State::Failed) {
             State::Start { message, then } => {
                 if challenge.is_some_and(|challenge| !challenge.is_empty()) {
-                    return Err(self.malformed("it speaks before the client"));
+                    return Err(self.malformed("the server sent data before the client's first message"));
                 }
                 self.state = State::Waiting(then);
                 Ok(Some(message))
@@ -213,14 +213,15 @@ impl ClientSession {
         let text = std::str::from_utf8(message).map_err(|_| self.malformed("it is not text"))?;
         let mut parts = text.split(',');
         let mut part = |key: &str| parts.next().and_then(|part| part.strip_prefix(key));
-        let nonce = part("r=").ok_or_else(|| self.malformed("r= is not where the nonce belongs"))?;
-        let salt = part("s=").ok_or_else(|| self.malformed("s= is not where the salt belongs"))?;
-        let iterations = part("i=").ok_or_else(|| self.malformed("i= is not where the rounds belong"))?;
+        let nonce = part("r=").ok_or_else(|| self.malformed("expected the nonce (r=)"))?;
+        let salt = part("s=").ok_or_else(|| self.malformed("expected the salt (s=)"))?;
+        let iterations = part("i=").ok_or_else(|| self.malformed("expected the iteration count (i=)"))?;
         if !nonce.starts_with(own_nonce) || !is_nonce(nonce) {
             return Err(self.malformed("its nonce does not begin with the client's"));
         }
         let salt = BASE64_STANDARD.decode(salt).map_err(|_| self.malformed("the salt is not in base64"))?;
-        let iterations = iterations.parse().map_err(|_| self.malformed("the rounds are not a number"))?;
+        let iterations =
+            iterations.parse().map_err(|_| self.malformed("the iteration count is not a number"))?;
         if !(ScramMechanism::ITERATIONS_MIN..=ITERATIONS_MAX).contains(&iterations) {
             return Err(ClientError::Iterations(iterations));
         }
@@ -237,7 +238,7 @@ impl ClientSession {
             return Err(ClientError::Refused(reason.to_owned()));
         }
         let signature = first.strip_prefix("v=").and_then(|text| BASE64_STANDARD.decode(text).ok());
-        let signature = signature.ok_or_else(|| self.malformed("it holds no signature"))?;
+        let signature = signature.ok_or_else(|| self.malformed("it contains no signature"))?;
         equal(&signature, expected).then_some(()).ok_or(ClientError::WrongSignature)
     }
 

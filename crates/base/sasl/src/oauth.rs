@@ -25,7 +25,7 @@ pub enum OauthError {
     )]
     Extension(String),
     /// The token has invalid characters.
-    #[error("the token holds characters that no bearer token has")]
+    #[error("the token contains characters that are not allowed in a bearer token")]
     Token,
 }
 
@@ -48,33 +48,38 @@ impl OauthMessage {
     pub fn parse(message: &[u8]) -> Result<Self, OauthError> {
         let malformed = OauthError::Malformed;
         let text = std::str::from_utf8(message).map_err(|_| malformed("it is not text"))?;
-        let (header, rest) = text.split_once(SEPARATOR).ok_or_else(|| malformed("it ends in its header"))?;
+        let (header, rest) =
+            text.split_once(SEPARATOR).ok_or_else(|| malformed("its header is incomplete"))?;
         let authorization_id = match header.strip_prefix("n,").and_then(|header| header.strip_suffix(',')) {
             Some("") => String::new(),
             Some(authorization) => {
                 let name = authorization.strip_prefix("a=").and_then(name::unescape);
-                name.ok_or_else(|| malformed("its header holds neither nothing nor a="))?
+                name.ok_or_else(|| malformed("its authorization identity must be empty or begin with a="))?
             }
             None => return Err(malformed("its header is not n,,")),
         };
         // Each pair ends in a separator, and so does the message.
-        let pairs = rest.strip_suffix(SEPARATOR).ok_or_else(|| malformed("it has no end"))?;
-        let pairs = pairs.strip_suffix(SEPARATOR).ok_or_else(|| malformed("it holds no token"))?;
+        let pairs = rest.strip_suffix(SEPARATOR).ok_or_else(|| malformed("its terminator is missing"))?;
+        let pairs = pairs.strip_suffix(SEPARATOR).ok_or_else(|| malformed("it contains no token"))?;
         let mut token = None;
         let mut extensions = BTreeMap::new();
         for pair in pairs.split(SEPARATOR) {
             let (key, value) =
                 pair.split_once('=').ok_or_else(|| malformed("a part is not of the form key=value"))?;
             if key == TOKEN_KEY {
-                token =
-                    Some(bearer_token(value).ok_or_else(|| malformed("auth= is not Bearer and a token"))?);
+                token = Some(
+                    bearer_token(value)
+                        .ok_or_else(|| malformed("auth= must be followed by Bearer and a token"))?,
+                );
             } else if is_extension(key, value) {
                 extensions.insert(key.to_owned(), value.to_owned());
             } else {
-                return Err(malformed("an extension is not of letters, = and ASCII"));
+                return Err(malformed(
+                    "an extension must be name=value, with a name of letters and an ASCII value",
+                ));
             }
         }
-        let token = token.ok_or_else(|| malformed("it holds no token"))?.into();
+        let token = token.ok_or_else(|| malformed("it contains no token"))?.into();
         Ok(Self { authorization_id, token, extensions })
     }
 }

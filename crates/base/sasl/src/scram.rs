@@ -25,13 +25,13 @@ pub enum ScramError {
     #[error("the final message of SCRAM is malformed: {0}")]
     MalformedFinal(&'static str),
     /// The credential has too few hash rounds for Kafka.
-    #[error("the credential was hashed {0} times: expected at least {min}", min = ScramMechanism::ITERATIONS_MIN)]
+    #[error("the credential has {0} iterations: expected at least {min}", min = ScramMechanism::ITERATIONS_MIN)]
     TooFewIterations(i32),
     /// The final message belongs to another login.
-    #[error("the nonce of the final message is not the one of this exchange")]
+    #[error("the nonce of the final message does not match this exchange")]
     WrongNonce,
     /// The password is wrong.
-    #[error("the client does not know the password")]
+    #[error("the client's proof does not match the password")]
     WrongProof,
 }
 
@@ -55,19 +55,20 @@ impl ScramFirstMessage {
     /// # Errors
     /// If it is malformed, or requests channel binding, which Kafka does not support.
     pub fn parse(message: &[u8]) -> Result<Self, ScramError> {
-        const NAME: &str = "a name is empty, not in ASCII or holds an escape other than =2C and =3D";
+        const NAME: &str = "a name is empty, not in ASCII or contains an escape other than =2C and =3D";
         let malformed = ScramError::MalformedFirst;
         let text = std::str::from_utf8(message).map_err(|_| malformed("it is not text"))?;
         let rest = text.strip_prefix("n,").ok_or_else(|| malformed("it does not begin with n,"))?;
-        let (authorization, bare) = rest.split_once(',').ok_or_else(|| malformed("it ends in its header"))?;
+        let (authorization, bare) =
+            rest.split_once(',').ok_or_else(|| malformed("its header is incomplete"))?;
         let authorization_id = match authorization.strip_prefix("a=") {
             Some(name) => name::unescape(name).ok_or_else(|| malformed(NAME))?,
             None if authorization.is_empty() => String::new(),
-            None => return Err(malformed("its header holds neither nothing nor a=")),
+            None => return Err(malformed("its authorization identity must be empty or begin with a=")),
         };
         let mut parts = bare.split(',');
         let username = parts.next().and_then(|part| part.strip_prefix("n="));
-        let username = username.ok_or_else(|| malformed("n= is not where the name belongs"))?;
+        let username = username.ok_or_else(|| malformed("expected the user name (n=)"))?;
         let nonce = parts.next().and_then(|part| part.strip_prefix("r="));
         let nonce = nonce.filter(|nonce| is_nonce(nonce)).ok_or_else(|| malformed("it has no nonce"))?;
         let mut is_token = false;
@@ -132,7 +133,7 @@ impl ScramExchange {
         let proof = BASE64_STANDARD.decode(proof).map_err(|_| malformed("the proof is not in base64"))?;
         let mut parts = unproved.split(',');
         let binding = parts.next().and_then(|part| part.strip_prefix("c="));
-        let binding = binding.ok_or_else(|| malformed("c= is not where the channel binding belongs"))?;
+        let binding = binding.ok_or_else(|| malformed("expected the channel binding (c=)"))?;
         BASE64_STANDARD.decode(binding).map_err(|_| malformed("the channel binding is not in base64"))?;
         let nonce = parts
             .next()

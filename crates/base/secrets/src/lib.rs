@@ -49,7 +49,7 @@ pub enum SecretError {
     #[error("it is encrypted, and no key file is given")]
     NoKeys,
     /// The value is encrypted with another key.
-    #[error("it is encrypted with a key that {} lacks", .0.display())]
+    #[error("it is encrypted with a key that is not in {}", .0.display())]
     UnknownKey(PathBuf),
     /// The value, or its name, was changed.
     #[error("it was changed after it was encrypted")]
@@ -132,8 +132,9 @@ impl Keys {
 fn read(path: &Path) -> Result<Vec<Key>, SecretError> {
     let wrong = |problem: String| SecretError::File { path: path.to_owned(), problem };
     let bytes = std::fs::read(path).map_err(|error| wrong(error.to_string()))?;
-    let text = ottla_java::text::decode(&bytes)
-        .map_err(|_| wrong("it is not text; ottla secrets add-key makes one".to_owned()))?;
+    let text = ottla_java::text::decode(&bytes).map_err(|_| {
+        wrong("it is not a text file; create a key file with ottla secrets add-key".to_owned())
+    })?;
     let lines =
         (1..).zip(text.lines().map(str::trim)).filter(|(_, line)| !line.is_empty() && !line.starts_with('#'));
     let key = |(number, line): (usize, &str)| {
@@ -142,7 +143,7 @@ fn read(path: &Path) -> Result<Vec<Key>, SecretError> {
     };
     let keys = lines.map(key).collect::<Result<Vec<_>, _>>()?;
     if keys.is_empty() {
-        Err(wrong("it has no key; ottla secrets add-key adds one".to_owned()))
+        Err(wrong("it has no key; add a key with ottla secrets add-key".to_owned()))
     } else {
         Ok(keys)
     }

@@ -30,7 +30,7 @@ pub(crate) fn read(
 ) -> Result<Entries, String> {
     if bytes.starts_with(JCEKS_MAGIC) {
         return Err(
-            "is a JCEKS store; `keytool -importkeystore -deststoretype PKCS12` makes one that can be read"
+            "is a JCEKS store, which is not supported; convert it with `keytool -importkeystore -deststoretype PKCS12`"
                 .to_owned(),
         );
     }

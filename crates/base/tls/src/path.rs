@@ -109,7 +109,7 @@ impl PathRules<'_> {
             Err(CertificateError::Other(OtherError(Arc::new(UnfitAuthority { subject, problem }))))
         };
         if authority.extensions_map().is_err() {
-            return unfit("it has an extension twice");
+            return unfit("it has a duplicate extension");
         }
         let mut is_authority = false;
         for extension in authority.extensions() {
@@ -117,7 +117,7 @@ impl PathRules<'_> {
                 ParsedExtension::BasicConstraints(limits) if limits.ca => {
                     is_authority = true;
                     if limits.path_len_constraint.is_some_and(|max| below > max) {
-                        return unfit("its pathlen allows fewer authorities below it");
+                        return unfit("the chain exceeds its path length constraint (pathlen)");
                     }
                 }
                 ParsedExtension::KeyUsage(usage) if !usage.key_cert_sign() => {
@@ -127,7 +127,9 @@ impl PathRules<'_> {
                     return unfit("its extendedKeyUsage does not allow this use");
                 }
                 ParsedExtension::NameConstraints(_) | ParsedExtension::PolicyConstraints(_) => {
-                    return unfit("it has constraints, which need certificates of version 3 below it");
+                    return unfit(
+                        "it has constraints (name or policy), which require X.509 version 3 certificates below it",
+                    );
                 }
                 ParsedExtension::ParseError { .. } => return unfit("it has a malformed extension"),
                 ParsedExtension::BasicConstraints(_)
@@ -142,7 +144,7 @@ impl PathRules<'_> {
         match is_authority {
             true => Ok(()),
             false => unfit(
-                "it is not an authority: it needs version 3 with basicConstraints=CA:TRUE, or a place in the trust store",
+                "it is not a CA certificate: it must be version 3 with basicConstraints=CA:TRUE, or be in the trust store",
             ),
         }
     }

@@ -20,14 +20,14 @@ fn sections(text: &str) -> Result<Vec<Section<'_>>, String> {
     let mut sections = Vec::new();
     let mut rest = text;
     while let Some((_, begun)) = rest.split_once("-----BEGIN ") {
-        let (label, body) = begun.split_once(DASHES).ok_or("a BEGIN line has no end")?;
+        let (label, body) = begun.split_once(DASHES).ok_or("a BEGIN line is incomplete")?;
         let end = format!("-----END {label}-----");
-        let (body, behind) = body.split_once(&end).ok_or_else(|| format!("{label} has no end"))?;
+        let (body, behind) = body.split_once(&end).ok_or_else(|| format!("{label} has no END line"))?;
         // Old encrypted keys begin with header lines like these.
         let has_header = body.lines().any(|line| line.starts_with("Proc-Type:"));
         if has_header {
             return Err(format!(
-                "{label} is encrypted in an old way; `openssl pkcs8 -topk8` writes it so that it can be read"
+                "{label} uses legacy PEM encryption; convert it with `openssl pkcs8 -topk8`"
             ));
         }
         let bytes = decode(body).ok_or_else(|| format!("{label} is not in Base64"))?;
@@ -78,7 +78,7 @@ pub(crate) fn key_pair(key: &str, chain: &str, password: Option<&str>) -> Result
         "RSA PRIVATE KEY" => PrivatePkcs1KeyDer::from(bytes).into(),
         "EC PRIVATE KEY" => PrivateSec1KeyDer::from(bytes).into(),
         "ENCRYPTED PRIVATE KEY" => PrivatePkcs8KeyDer::from(decrypt(&bytes, password)?).into(),
-        label => return Err(format!("cannot read a key of kind {label}")),
+        label => return Err(format!("cannot read a key of type {label}")),
     };
     Ok(KeyPair { chain: certificates(chain)?, key })
 }
@@ -86,7 +86,7 @@ pub(crate) fn key_pair(key: &str, chain: &str, password: Option<&str>) -> Result
 fn decrypt(bytes: &[u8], password: Option<&str>) -> Result<Vec<u8>, String> {
     let password = password.ok_or("the private key is encrypted, and ssl.key.password is not set")?;
     let encrypted = EncryptedPrivateKeyInfoRef::try_from(bytes)
-        .map_err(|error| format!("the private key is encrypted in a way that cannot be read: {error}"))?;
+        .map_err(|error| format!("the private key's encryption is not supported: {error}"))?;
     let key = encrypted
         .decrypt(password)
         .map_err(|_| "the private key cannot be decrypted: ssl.key.password is wrong".to_owned())?;
@@ -110,7 +110,10 @@ mod tests {
     #[test]
     fn invalid_pem_is_reported() {
         assert_eq!(certificates("").unwrap_err(), "has no certificate in PEM");
-        assert_eq!(certificates("-----BEGIN CERTIFICATE-----\nab").unwrap_err(), "CERTIFICATE has no end");
+        assert_eq!(
+            certificates("-----BEGIN CERTIFICATE-----\nab").unwrap_err(),
+            "CERTIFICATE has no END line"
+        );
         let old =
             "-----BEGIN RSA PRIVATE KEY-----\nProc-Type: 4,ENCRYPTED\n\nab\n-----END RSA PRIVATE KEY-----";
         assert!(key_pair(old, old, None).unwrap_err().contains("openssl pkcs8 -topk8"));

@@ -13,7 +13,7 @@ pub(crate) fn read(bytes: &[u8], password: &str) -> Result<Entries, String> {
             Error::MacError(_) | Error::UnpadError | Error::Pkcs5Error(_) => {
                 "the password is wrong, or the store is damaged".to_owned()
             }
-            error => format!("is not a PKCS#12 store that can be read: {error}"),
+            error => format!("is not a readable PKCS#12 store: {error}"),
         })?;
     let mut entries = Entries::default();
     for (_, entry) in store.entries() {

@@ -108,7 +108,7 @@ impl<T: Send + Sync + 'static> Renewed<T> {
                 Ok((renewed, certificates)) => {
                     *self.current.write() = Arc::new(renewed);
                     (last.status, last.reminder_ms) = (StoreStatus { certificates, failure: None }, 0);
-                    info!(files, "changed certificates are in use");
+                    info!(files, "reloaded the changed certificates");
                 }
                 Err(error) => {
                     warn!(files, %error, "cannot reload certificates: the old ones stay in use");

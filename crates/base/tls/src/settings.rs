@@ -226,7 +226,8 @@ impl TlsSettings {
         let provider = self.provider()?;
         let pair = self.key_pair()?.ok_or_else(|| {
             TlsError::Settings(format!(
-                "a listener with TLS needs a key and its certificate: set {KEYSTORE}, or {KEYSTORE_KEY} with ssl.keystore.certificate.chain"
+                "a TLS listener requires a key and its certificate: set {KEYSTORE}, or {KEYSTORE_KEY} \
+                 with ssl.keystore.certificate.chain"
             ))
         })?;
         let (verifier, trusted): (Arc<dyn ClientCertVerifier>, _) = match client_auth {
@@ -364,7 +365,7 @@ impl TlsSettings {
         if is_pem(&self.keystore_type) {
             if self.keystore_password.is_some() {
                 return Err(TlsError::Settings(
-                    "ssl.keystore.password is not for PEM files: set ssl.key.password if the key is encrypted".to_owned(),
+                    "ssl.keystore.password does not apply to PEM files: set ssl.key.password if the key is encrypted".to_owned(),
                 ));
             }
             let text = String::from_utf8_lossy(&bytes);
@@ -387,7 +388,7 @@ impl TlsSettings {
             roots.add_parsable_certificates(found.certs);
             if roots.is_empty() {
                 return Err(TlsError::Settings(format!(
-                    "this machine has no certificates of authorities: set {TRUSTSTORE}"
+                    "this machine has no CA certificates: set {TRUSTSTORE}"
                 )));
             }
             return Ok((Arc::new(roots), Vec::new()));
@@ -425,7 +426,9 @@ impl TlsSettings {
         let of_file = |problem: String| TlsError::store(TRUSTSTORE, format!("{path}: {problem}"));
         if is_pem(&self.truststore_type) {
             if self.truststore_password.is_some() {
-                return Err(TlsError::Settings("ssl.truststore.password is not for PEM files".to_owned()));
+                return Err(TlsError::Settings(
+                    "ssl.truststore.password does not apply to PEM files".to_owned(),
+                ));
             }
             return pem::certificates(&String::from_utf8_lossy(&bytes)).map(Some).map_err(of_file);
         }
@@ -439,9 +442,9 @@ impl TlsSettings {
             return Err(TlsError::Settings(format!("{key} is PEM: set the type of its store to PEM")));
         }
         match location {
-            Some(_) => {
-                Err(TlsError::Settings(format!("{key} and a file for the same store are both set: keep one")))
-            }
+            Some(_) => Err(TlsError::Settings(format!(
+                "{key} and a file for the same store are both set: remove one of them"
+            ))),
             None => Ok(()),
         }
     }
@@ -456,7 +459,7 @@ impl TlsSettings {
             known.into_iter().filter(|(name, _)| has(name)).map(|(_, version)| version).collect();
         if versions.is_empty() {
             return Err(TlsError::Settings(format!(
-                "ssl.enabled.protocols: none of {} is supported; TLSv1.2 and TLSv1.3 are",
+                "ssl.enabled.protocols: none of {} is supported; use TLSv1.2 or TLSv1.3",
                 self.enabled_protocols.join(", ")
             )));
         }
@@ -478,7 +481,7 @@ impl TlsSettings {
             .retain(|suite| self.cipher_suites.iter().any(|name| name.trim() == name_of(suite)));
         if provider.cipher_suites.is_empty() {
             return Err(TlsError::Settings(format!(
-                "ssl.cipher.suites: none of {} is supported; these are: {}",
+                "ssl.cipher.suites: none of {} is supported; the supported suites are: {}",
                 self.cipher_suites.join(", "),
                 all.join(", ")
             )));

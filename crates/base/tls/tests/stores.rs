@@ -165,7 +165,7 @@ fn contradicting_keys_are_reported() {
     let password = TlsSettings { keystore_password: secret("x"), ..TlsSettings::default() };
     assert_eq!(refused(password), "ssl.keystore.password is set without ssl.keystore.location");
     let old = TlsSettings { enabled_protocols: vec!["TLSv1.1".to_owned()], ..server_pem() };
-    assert!(refused(old).contains("TLSv1.2 and TLSv1.3 are"));
+    assert!(refused(old).contains("use TLSv1.2 or TLSv1.3"));
     let cipher = TlsSettings { cipher_suites: vec!["TLS_RSA_WITH_RC4".to_owned()], ..server_pem() };
     assert!(refused(cipher).contains("TLS_AES_128_GCM_SHA256"));
 }

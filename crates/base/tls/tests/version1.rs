@@ -72,7 +72,7 @@ fn invalid_certificates_are_refused_by_both_sides() {
         ("stranger.pem", "ca.pem", "BadSignature"),
         ("below-root.pem", "ca.pem", "UnknownIssuer"),
         ("md5.pem", "rsa-ca.pem", "UnsupportedSignatureAlgorithm"),
-        ("below-old-sub.pem", "ca.pem", "CN=old-sub: it is not an authority"),
+        ("below-old-sub.pem", "ca.pem", "CN=old-sub: it is not a CA certificate"),
         ("below-mail.pem", "ca.pem", "CN=mail: its extendedKeyUsage does not allow this use"),
     ] {
         for (side, refused) in [

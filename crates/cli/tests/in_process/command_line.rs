@@ -319,7 +319,7 @@ fn no_node_at_address() {
     let address = listener.local_addr().expect("it has one").to_string();
     drop(listener);
     expect![[r#"
-        no Kafka node answers at ADDRESS: connection refused, nothing listens on this port
+        no Kafka node responds at ADDRESS: connection refused, nothing listens on this port
         Run ottla in another terminal to start a node, or specify another node with --bootstrap-server. To wait longer, use --timeout 30s.
     "#]]
     .assert_eq(&error_without_node(&address));
@@ -336,7 +336,7 @@ fn other_server_at_address() {
         stream.write_all(b"HTTP/1.1 400 Bad Request\r\nConnection: close\r\n\r\n").expect("written");
     });
     expect![[r#"
-        no Kafka node answers at ADDRESS: this is an HTTP server, not a Kafka node
+        no Kafka node responds at ADDRESS: this is an HTTP server, not a Kafka node
         Specify the node with --bootstrap-server HOST:PORT.
     "#]]
     .assert_eq(&error_without_node(&address));

@@ -188,13 +188,13 @@ impl<'a> Walk<'a> {
             match ty {
                 Type::Fixed(size) => _ = self.take(size)?,
                 Type::Boolean if self.take(1)?[0] > 1 => {
-                    return Err(Violation::new("the byte of a boolean is neither 0 nor 1"));
+                    return Err(Violation::new("a boolean must be encoded as 0 or 1"));
                 }
                 Type::Boolean => {}
                 Type::Int => {
                     let before = self.bytes.len();
                     if i32::try_from(self.long()?).is_err() || before - self.bytes.len() > 5 {
-                        return Err(Violation::new("the number does not fit the 32 bits of an int"));
+                        return Err(Violation::new("the number is out of range for a 32-bit int"));
                     }
                 }
                 Type::Long => _ = self.long()?,
@@ -238,7 +238,7 @@ impl<'a> Walk<'a> {
     /// The end of the day passes, since Kafka Connect writes it for the 24:00 of databases.
     fn time(&mut self, day: i64) -> Result<(), Violation> {
         let is_in_day = (0..=day).contains(&self.long()?);
-        is_in_day.then_some(()).ok_or_else(|| Violation::new("the time is not within a day"))
+        is_in_day.then_some(()).ok_or_else(|| Violation::new("the time of day is out of range"))
     }
 
     #[inline(never)]
@@ -274,7 +274,7 @@ impl<'a> Walk<'a> {
                 }
             }
             if size.is_some_and(|size| size != (before - self.bytes.len()) as i64) {
-                return Err(Violation::new("a block of items has another size than it announces"));
+                return Err(Violation::new("the size of a block does not match its declared size"));
             }
         }
     }
@@ -282,7 +282,7 @@ impl<'a> Walk<'a> {
     fn count_empty(&mut self, count: u64) -> Result<(), Violation> {
         self.empty_items = self.empty_items.saturating_add(count);
         if self.empty_items > EMPTY_ITEMS_MAX {
-            let cause = format!("more items take no bytes than the limit of {EMPTY_ITEMS_MAX}");
+            let cause = format!("the number of zero-length items exceeds the limit of {EMPTY_ITEMS_MAX}");
             return Err(Violation::new(cause));
         }
         Ok(())
@@ -299,7 +299,7 @@ impl<'a> Walk<'a> {
         let mut value = 0;
         for (index, byte) in self.bytes.iter().enumerate() {
             if index == 9 && *byte > 1 {
-                return Err(Violation::new("the number does not fit the 64 bits of a long"));
+                return Err(Violation::new("the number is out of range for a 64-bit long"));
             }
             value |= u64::from(byte & 0x7f) << (7 * index);
             if *byte < 0x80 {
@@ -324,6 +324,6 @@ impl<'a> Walk<'a> {
     #[inline]
     fn index(&mut self, count: usize, what: &str) -> Result<usize, Violation> {
         let index = usize::try_from(self.long()?).ok().filter(|index| *index < count);
-        index.ok_or_else(|| Violation::new(format_args!("the index names none of the {count} {what}")))
+        index.ok_or_else(|| Violation::new(format_args!("the index is out of range for the {count} {what}")))
     }
 }

@@ -115,8 +115,8 @@ impl Checker {
 
     pub(crate) fn check<'a>(&self, mut index: &'a [u8], mut payload: &'a [u8]) -> Result<(), Violation> {
         let message = self.indexed(if index.is_empty() { &mut payload } else { &mut index });
-        let message =
-            message.ok_or_else(|| Violation::new("the message index names no message of the schema"))?;
+        let message = message
+            .ok_or_else(|| Violation::new("the message index does not match any message in the schema"))?;
         self.message(message, payload, 0)
     }
 
@@ -288,7 +288,7 @@ fn varint(bytes: &mut &[u8]) -> Result<u64, Violation> {
 fn varint32(bytes: &mut &[u8]) -> Result<u32, Violation> {
     let before = bytes.len();
     let value = u32::try_from(varint(bytes)?).ok().filter(|_| before - bytes.len() <= 5);
-    value.ok_or_else(|| Violation::new("a field's number or length has more than 32 bits"))
+    value.ok_or_else(|| Violation::new("a field number or length exceeds 32 bits"))
 }
 
 /// The number of a field, which is not 0, and its wire type.
@@ -313,7 +313,7 @@ fn plain(wire_type: u32, bytes: &mut &[u8]) -> Result<(), Violation> {
         SIZED => sized(bytes).map(drop),
         FIXED64 => bytes.split_off(..8).map(drop).ok_or_else(Violation::cut_off),
         FIXED32 => bytes.split_off(..4).map(drop).ok_or_else(Violation::cut_off),
-        GROUP_END => Err(Violation::new("a group ends that has not begun")),
+        GROUP_END => Err(Violation::new("an end-group tag has no matching start-group tag")),
         _ => Err(Violation::new(format_args!("the wire type {wire_type} does not exist"))),
     }
 }

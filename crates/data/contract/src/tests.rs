@@ -58,25 +58,17 @@ fn avro_violations_name_the_field() {
     check(
         &contract,
         b"\x02\x01\x06\x00\x01\x00",
-        "field 'items': a block of items has another size than it announces",
+        "field 'items': the size of a block does not match its declared size",
     );
     check(&contract, b"\x02\x04\x00\x01\x02\x02\xff\x00\x00", "field 'items[1].note': the text is not UTF-8");
     check(
         &contract,
         b"\x02\x02\x04",
-        "field 'items[0].note': the index names none of the 2 types of the union",
+        "field 'items[0].note': the index is out of range for the 2 types of the union",
     );
-    check(
-        &contract,
-        b"\x02\x02\x00\x02\x00",
-        "field 'items[0].gift': the byte of a boolean is neither 0 nor 1",
-    );
-    check(
-        &contract,
-        b"\x80\x80\x80\x80\x10\x00",
-        "field 'id': the number does not fit the 32 bits of an int",
-    );
-    check(&contract, b"\x02", "field 'items': the bytes end in the middle of the value");
+    check(&contract, b"\x02\x02\x00\x02\x00", "field 'items[0].gift': a boolean must be encoded as 0 or 1");
+    check(&contract, b"\x80\x80\x80\x80\x10\x00", "field 'id': the number is out of range for a 32-bit int");
+    check(&contract, b"\x02", "field 'items': the data ends in the middle of the value");
     check(&contract, b"\x02\x00ab", "2 bytes are left after the end of the value");
 }
 
@@ -92,7 +84,7 @@ fn avro_bytes_as_the_whole_value_have_no_length() {
     check(
         &compiled(SchemaType::Avro, r#"["bytes"]"#),
         b"\0hello",
-        "the bytes end in the middle of the value",
+        "the data ends in the middle of the value",
     );
 }
 
@@ -115,9 +107,9 @@ fn avro_logical_types_limit_their_values() {
         (uuid, sized(b"123e4567e89b12d3a456426614174000"), ""),
         (uuid, sized(b"123e4567-e89b-12d3-a456-42661417400g"), "the string is not a UUID"),
         (time, long(86_400_000), ""),
-        (time, long(86_400_001), "the time is not within a day"),
+        (time, long(86_400_001), "the time of day is out of range"),
         (r#""long", "logicalType": "time-micros""#, long(86_400_001), ""),
-        (r#""long", "logicalType": "time-micros""#, long(-1), "the time is not within a day"),
+        (r#""long", "logicalType": "time-micros""#, long(-1), "the time of day is out of range"),
         (r#""long", "logicalType": "time-millis""#, long(-1), ""),
         (&decimal(4), sized(&(-9999_i32).to_be_bytes()), ""),
         (
@@ -145,7 +137,7 @@ fn avro_map_keys_are_shortened() {
     check(
         &contract,
         b"\x02\x1eada@example.com",
-        "field '[ada@exam…]': the bytes end in the middle of the value",
+        "field '[ada@exam…]': the data ends in the middle of the value",
     );
 }
 
@@ -202,7 +194,7 @@ fn protobuf_violations_name_the_field() {
         b"\0\x0a\x01a",
         "field 'id': the schema has the type int64, but the record has a string, bytes or a message",
     );
-    check(&contract, b"\0\x1a\x03abc", "field 'codes': the bytes end in the middle of the value");
+    check(&contract, b"\0\x1a\x03abc", "field 'codes': the data ends in the middle of the value");
     check(&contract, b"\0\0", "a field has the number 0");
 }
 
@@ -210,7 +202,7 @@ fn protobuf_violations_name_the_field() {
 fn protobuf_unknown_fields_pass_if_they_are_whole() {
     let contract = compiled(SchemaType::Protobuf, PROTO);
     check(&contract, b"\0\x60\x07\x63\x08\x01\x64", "");
-    check(&contract, b"\0\x63\x6c", "field '#12': a group ends that has not begun");
+    check(&contract, b"\0\x63\x6c", "field '#12': an end-group tag has no matching start-group tag");
 }
 
 #[test]
@@ -220,7 +212,7 @@ fn protobuf_index_chooses_the_message() {
     assert_eq!(contract.check_with_index(b"\x04\0\0", b"\x0a\x01a"), Ok(()));
     assert_eq!(contract.record_name(b"\x04\0\0"), Some("shop.Order.Item"));
     for payload in [&b""[..], b"\x02\x02", b"\x01", b"\xfe\xff\xff\xff\x0f\0\0\0"] {
-        check(&contract, payload, "the message index names no message of the schema");
+        check(&contract, payload, "the message index does not match any message in the schema");
     }
 }
 
@@ -275,7 +267,7 @@ fn json_violations_name_the_field_and_quote_no_value() {
     check(
         &contract,
         r#"{"state": "secret"}"#,
-        r#"field 'state': the value is none of those allowed: "new", 1"#,
+        r#"field 'state': the value is not one of the allowed values: "new", 1"#,
     );
     check(
         &contract,
@@ -284,7 +276,7 @@ fn json_violations_name_the_field_and_quote_no_value() {
     );
     check(&contract, r#"{"a\nb": 1}"#, r"field 'a\nb': the schema does not allow it");
     check(&contract, r#"{"id": 1, "id": 2}"#, "an object has the key 'id' twice");
-    check(&contract, r#"{"id": 1"#, "not JSON at byte 8: the text ends where ',' or '}' should follow");
+    check(&contract, r#"{"id": 1"#, "not JSON at byte 8: unexpected end of input: expected ',' or '}'");
 }
 
 #[test]
@@ -427,7 +419,7 @@ fn unusable_parts_of_schemas_are_named() {
     for (schema, expected) in [
         (
             r#"{"pattern": "a(?=b(?!c))"}"#,
-            "the pattern 'a(?=b(?!c))' cannot be checked: a look-around within",
+            "the pattern 'a(?=b(?!c))' cannot be checked: a nested look-around",
         ),
         (r#"{"pattern": "a(((?=b)){100}){100}"}"#, "more than 1000 parts"),
         (r#"{"pattern": "a(?=b)(?>b*)"}"#, "ECMA 262 does not have"),

@@ -25,7 +25,7 @@ impl Violation {
 
     #[cold]
     pub(crate) fn cut_off() -> Self {
-        Self::new("the bytes end in the middle of the value")
+        Self::new("the data ends in the middle of the value")
     }
 
     #[cold]

@@ -38,7 +38,7 @@ impl BigDecimal {
         if bytes.is_empty() || bytes.len() > BYTES_MAX {
             let length = bytes.len();
             return Err(DecimalError(format!(
-                "a decimal has 1 to {BYTES_MAX} bytes, but this one has {length}"
+                "a decimal must have 1 to {BYTES_MAX} bytes, but this one has {length}"
             )));
         }
         let is_negative = bytes[0] >= 0x80;

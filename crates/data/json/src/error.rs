@@ -13,25 +13,25 @@ pub struct SyntaxError {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[expect(missing_docs, reason = "the messages describe the variants")]
 pub enum Problem {
-    #[error("the text ends where a value should be")]
+    #[error("unexpected end of input: expected a value")]
     MissingValue,
-    #[error("this is not a value: strings need quotes")]
+    #[error("expected a value; strings must be quoted")]
     UnknownWord,
-    #[error("a key in quotes should be here")]
+    #[error("expected a key in quotes")]
     MissingKey,
-    #[error("a colon should follow the key")]
+    #[error("expected a colon after the key")]
     MissingColon,
-    #[error("a comma or ] should be here")]
+    #[error("expected a comma or ]")]
     UnclosedArray,
-    #[error("a comma or }} should be here")]
+    #[error("expected a comma or }}")]
     UnclosedObject,
-    #[error("the string has no end")]
+    #[error("unterminated string")]
     UnclosedString,
-    #[error("a comment has no end")]
+    #[error("unterminated comment")]
     UnclosedComment,
     #[error("a digit is missing")]
     MissingDigit,
-    #[error("a number needs a digit and no zero before it")]
+    #[error("a number must have a digit and no leading zero")]
     LeadingZero,
     #[error("a control character in a string must be written as an escape")]
     ControlCharacter,
@@ -39,9 +39,9 @@ pub enum Problem {
     UnknownEscape,
     #[error("four hexadecimal digits must follow \\u")]
     ShortEscape,
-    #[error("half a character: \\u of this value needs another one")]
+    #[error("incomplete surrogate pair in a \\u escape")]
     HalfPair,
-    #[error("more text follows the value")]
+    #[error("unexpected text after the value")]
     TrailingText,
     /// Readers that recurse report this with their own limit.
     #[error("lists and objects are nested more than {0} levels deep")]

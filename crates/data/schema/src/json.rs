@@ -205,13 +205,10 @@ mod tests {
     fn error_names_line_and_column() {
         assert_eq!(
             compact("{\"a\":\n 01}"),
-            "line 2, column 4: a number needs a digit and no zero before it"
+            "line 2, column 4: a number must have a digit and no leading zero"
         );
-        assert_eq!(compact("[1,"), "line 1, column 4: the text ends where a value should be");
-        assert_eq!(
-            compact("\"\\ud800\""),
-            "line 1, column 8: half a character: \\u of this value needs another one"
-        );
+        assert_eq!(compact("[1,"), "line 1, column 4: unexpected end of input: expected a value");
+        assert_eq!(compact("\"\\ud800\""), "line 1, column 8: incomplete surrogate pair in a \\u escape");
         assert_eq!(compact("\"\\ä\""), "line 1, column 3: no such escape");
     }
 
@@ -232,6 +229,6 @@ mod tests {
             Json::parse(text, Comments::Skipped).map(|value| value.to_string()),
             Ok("[1,2]".to_owned())
         );
-        assert_eq!(compact(text), "line 1, column 1: this is not a value: strings need quotes");
+        assert_eq!(compact(text), "line 1, column 1: expected a value; strings must be quoted");
     }
 }

@@ -182,7 +182,8 @@ impl Schema {
             _ => {
                 let (writer, reader) = (writer.schema_type().name(), self.schema_type().name());
                 let problem = format!(
-                    "the {} schema is {reader} and the {} schema {writer}: a subject keeps to one type",
+                    "the {} schema is {reader} and the {} schema {writer}: all versions of a subject must \
+                     have the same schema type",
                     sides.reader, sides.writer
                 );
                 vec![Difference::new("SCHEMA_TYPE_CHANGED", problem)]

@@ -62,19 +62,19 @@ fn avro_errors_have_a_path() {
     for (text, expected) in [
         (
             field(r#"{"name":"b","type":{"type":"array","items":"Missing"}}"#),
-            "at /fields/1/type/items: the type 'Missing' is neither Avro's nor defined before its use, nor by a reference",
+            "at /fields/1/type/items: the type 'Missing' is not an Avro type, and is not defined earlier in the schema or in a reference",
         ),
         (
             field(r#"{"name":"b","type":"int","default":null}"#),
             "the default null of the field 'b' of 'R' does not fit its type 'int'",
         ),
-        (field(r#"{"type":"int"}"#), "at /fields/1: the field lacks its 'name'"),
-        (r#"{"type":"enum","name":"E","symbols":["A","A"]}"#.to_owned(), "the symbol 'A' stands there twice"),
+        (field(r#"{"type":"int"}"#), "at /fields/1: the field is missing 'name'"),
+        (r#"{"type":"enum","name":"E","symbols":["A","A"]}"#.to_owned(), "the symbol 'A' is defined twice"),
         (
             r#"{"type":"fixed","name":"F","size":-1}"#.to_owned(),
-            "the size of a fixed type is a whole number from 0 on",
+            "the size of a fixed type must be a non-negative integer",
         ),
-        (r#"{"type":"fixed","name":"F","#.to_owned(), "line 1, column 28: a key in quotes should be here"),
+        (r#"{"type":"fixed","name":"F","#.to_owned(), "line 1, column 28: expected a key in quotes"),
     ] {
         assert_eq!(problem(SchemaType::Avro, &text), expected);
     }
@@ -168,17 +168,17 @@ fn json_schema_errors_have_a_path() {
     for (text, expected) in [
         (
             r#"{"properties":{"a":{"type":"strin"}}}"#,
-            "at /properties/a: the type 'strin' is none of null, boolean, string, number, integer, object, array",
+            "at /properties/a: the type 'strin' is not one of null, boolean, string, number, integer, object, array",
         ),
         (
             r##"{"items":{"$ref":"#/definitions/x"}}"##,
-            "at /items: '$ref' to '#/definitions/x': there is nothing at this place",
+            "at /items: '$ref' to '#/definitions/x': the target does not exist",
         ),
         (
             r#"{"items":{"$ref":"other.json"}}"#,
             "at /items: '$ref' to 'other.json': no reference of the schema has this name",
         ),
-        (r##"{"$ref":"#"}"##, "a $ref leads in a circle to itself"),
+        (r##"{"$ref":"#"}"##, "circular $ref"),
         (r#"{"maxLength":"5"}"#, "'maxLength' must be a number, not a string"),
     ] {
         assert_eq!(problem(SchemaType::Json, text), expected);
@@ -296,14 +296,14 @@ fn protobuf_text_of_confluents_registry() {
 #[test]
 fn protobuf_errors_have_a_line() {
     for (text, expected) in [
-        ("message M {\n  int32 a = 1\n}", "line 3, column 1: ';' should be here"),
+        ("message M {\n  int32 a = 1\n}", "line 3, column 1: expected ';'"),
         (
             "message M { int32 a = 1; int32 b = 1; }",
-            "line 1, column 39: the number 1 stands twice in message 'M'",
+            "line 1, column 39: the field number 1 is used twice in message 'M'",
         ),
         (
             "import \"sea.proto\"; message M { Ship s = 1; }",
-            "the type 'Ship' of the field 'M.s' is neither declared nor imported; no reference of the schema brings the import 'sea.proto'",
+            "the type 'Ship' of the field 'M.s' is neither declared nor imported; no reference of the schema provides the import 'sea.proto'",
         ),
         ("syntax = \"proto4\";", "line 1, column 18: the syntax \"proto4\" is neither proto2 nor proto3"),
     ] {
@@ -457,14 +457,14 @@ fn mismatching_data_names_the_field() {
     let avro =
         r#"{"type":"record","name":"R","fields":[{"name":"l","type":{"type":"array","items":"int"}}]}"#;
     for (kind, schema, data, expected) in [
-        (SchemaType::Avro, avro, r#"{"l":[1,"x"]}"#, "at l.1: x is not a whole number of 32 bits"),
+        (SchemaType::Avro, avro, r#"{"l":[1,"x"]}"#, "at l.1: x is not a 32-bit integer"),
         (SchemaType::Avro, avro, "{}", "the field 'l' is missing"),
         (SchemaType::Avro, avro, r#"{"l":[],"k":1}"#, "'k' is not a field of 'R'"),
         (
             SchemaType::Protobuf,
             "message M { optional M m = 1; }",
             r#"{"m":{"m":3}}"#,
-            "at m.m: an object should be here, not a number",
+            "at m.m: expected an object, not a number",
         ),
     ] {
         assert_eq!(

@@ -134,11 +134,11 @@ impl RowCodec {
         str::from_utf8(row)
             .ok()
             .and_then(|row| values::write_plain(&mut plain, row, fields, *format))
-            .ok_or("a row does not fit its schema")?;
+            .ok_or("a row does not match its schema")?;
 
         let payload = schema
             .encode(&plain, Form::Plain)
-            .map_err(|error| format!("a row does not fit its schema: {error}"))?;
+            .map_err(|error| format!("a row does not match its schema: {error}"))?;
         Ok([&[0][..], &id.to_be_bytes(), &payload].concat())
     }
 

@@ -105,7 +105,8 @@ pub(crate) fn check_names(fields: &[Field], format: Format) -> Result<(), String
             && name.chars().all(|letter| letter.is_ascii_alphanumeric() || letter == '_');
         if !is_legal {
             return Err(format!(
-                "\"{name}\" is not a valid field name in {format:?}; use AS to give it one of ASCII letters, digits and underscores"
+                "\"{name}\" is not a valid field name in {format:?}; use AS to give it a name of ASCII \
+                 letters, digits and underscores"
             ));
         }
         // The JSON names of fields must differ, too.
@@ -118,7 +119,9 @@ pub(crate) fn check_names(fields: &[Field], format: Format) -> Result<(), String
                     .to_lowercase(),
             )
         {
-            return Err(format!("Protobuf cannot tell \"{name}\" from another column; use AS to rename it"));
+            return Err(format!(
+                "Protobuf cannot distinguish \"{name}\" from another column; use AS to rename it"
+            ));
         }
         check_names(kind.fields(), format)?;
     }

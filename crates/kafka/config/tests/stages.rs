@@ -92,7 +92,7 @@ fn utf8_values_are_reported() {
     let config = ServerConfig::from_written(&combined("log.dirs=/Données\n")).expect("valid");
     assert_eq!(config.log_dirs, ["/DonnÃ©es"]);
     let warning = config.warnings.join("\n");
-    assert!(warning.starts_with("server.properties: line 6: log.dirs is written in UTF-8"), "{warning}");
+    assert!(warning.starts_with("server.properties: line 6: log.dirs is encoded in UTF-8"), "{warning}");
 }
 
 #[test]

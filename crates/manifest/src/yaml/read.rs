@@ -180,7 +180,7 @@ fn merge(value: Node, merged: &mut Vec<Member>) -> Result<(), SyntaxError> {
     match value.content {
         Content::Mapping(members) => merged.extend(members),
         Content::List(items) => items.into_iter().try_for_each(|item| merge(item, merged))?,
-        _ => return Err((value.line, format!("{MERGE} takes the alias of a mapping"))),
+        _ => return Err((value.line, format!("{MERGE} requires the alias of a mapping"))),
     }
     Ok(())
 }

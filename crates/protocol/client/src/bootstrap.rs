@@ -54,10 +54,10 @@ impl std::error::Error for NoNodeAnswers {}
 impl fmt::Display for NoNodeAnswers {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if let [(address, error)] = &*self.causes {
-            let what = if is_node(error) { "cannot use the node" } else { "no Kafka node answers" };
+            let what = if is_node(error) { "cannot use the node" } else { "no Kafka node responds" };
             return write!(f, "{what} at {address}: {}", Cause(error));
         }
-        f.write_str("no Kafka node answers at any of the bootstrap addresses")?;
+        f.write_str("no Kafka node responds at any of the bootstrap addresses")?;
         for (index, (address, error)) in self.causes.iter().enumerate() {
             let separator = if index == 0 { ": " } else { "; " };
             write!(f, "{separator}{address}: {}", Cause(error))?;
@@ -86,10 +86,10 @@ impl fmt::Display for Cause<'_> {
                 write!(f, "no connection within {} ms", after.as_millis())
             }
             ConnectionError::TimedOut { after, .. } => {
-                write!(f, "the server accepts connections but sent no answer within {} ms", after.as_millis())
+                write!(f, "the server accepts connections but sent no response within {} ms", after.as_millis())
             }
             ConnectionError::ClosedByNode => f.write_str(
-                "the server closed the connection without an answer, as ports for TLS and other protocols do",
+                "the server closed the connection without a response; the port may use TLS or another protocol",
             ),
             // No login was attempted; the error says that one is required.
             ConnectionError::Authentication(why) => f.write_str(why),
@@ -419,10 +419,10 @@ mod tests {
             (1, "connection refused, nothing listens on this port", 2700),
             (2, "unknown host (Name or service not known)", 0),
             (3, "no connection within 3000 ms", 3000),
-            (4, "the server accepts connections but sent no answer within 3000 ms", 3000),
+            (4, "the server accepts connections but sent no response within 3000 ms", 3000),
             (
                 5,
-                "the server closed the connection without an answer, as ports for TLS and other protocols do",
+                "the server closed the connection without a response; the port may use TLS or another protocol",
                 2700,
             ),
             (80, "this is an HTTP server, not a Kafka node", 0),
@@ -438,7 +438,7 @@ mod tests {
             ),
         ] {
             let (found, after) = find(&format!("host:{port}")).await;
-            let what = if port > 9093 { "cannot use the node" } else { "no Kafka node answers" };
+            let what = if port > 9093 { "cannot use the node" } else { "no Kafka node responds" };
             assert_eq!(found.unwrap_err().to_string(), format!("{what} at host:{port}: {cause}"));
             assert_eq!(after.as_millis(), milliseconds, "port {port}");
         }
@@ -469,8 +469,7 @@ mod tests {
         assert!(matches!(error.causes[1].1, ConnectionError::OtherProtocol(OtherProtocol::Http)));
         assert_eq!(
             error.to_string(),
-            "no Kafka node answers at any of the bootstrap addresses: a:1: connection refused, nothing listens on \
-             this port; b:80: this is an HTTP server, not a Kafka node"
+            "no Kafka node responds at any of the bootstrap addresses: a:1: connection refused, nothing listens on this port; b:80: this is an HTTP server, not a Kafka node"
         );
     }
 }

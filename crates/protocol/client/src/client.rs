@@ -303,7 +303,7 @@ impl Client {
 
     async fn connect(&self, cluster: &Cluster, id: i32, purpose: Purpose) -> Result<Connection, ClientError> {
         if self.survey().is_some_and(|survey| survey.silent.contains(&id)) {
-            let message = Some(format!("broker {id} does not answer"));
+            let message = Some(format!("broker {id} does not respond"));
             return Err(ApiError { code: ErrorCode::BrokerNotAvailable, message }.into());
         }
         let Some(broker) = cluster.brokers.get(&id) else {
@@ -446,5 +446,5 @@ pub(crate) fn is_unsupported(error: &ClientError) -> bool {
 
 /// The error for an API or a part of it that a node does not support.
 pub(crate) fn unsupported(api: ApiKey, what: &str) -> ClientError {
-    ClientError::Unsupported(format!("the node's versions of {api} cannot {what}"))
+    ClientError::Unsupported(format!("the versions of {api} that the node supports cannot {what}"))
 }

@@ -87,7 +87,7 @@ pub enum ClientError {
     #[error("{0}")]
     Invalid(String),
     /// A response lacks required data.
-    #[error("the answer to {api} is not complete: {missing}")]
+    #[error("the response to {api} is incomplete: {missing}")]
     Incomplete {
         /// The requested API.
         api: ApiKey,

@@ -261,6 +261,6 @@ pub async fn leave_group(
     let options = CallOptions { request_timeout: Some(LEAVE_TIMEOUT), ..CallOptions::default() };
     let call = client.call(&Target::group(group_id.clone()), options, request, |_| ErrorCode::None).await;
     if let Err(error) = call {
-        tracing::debug!(%error, group = group_id.as_str(), "the group removes a member after its session only");
+        tracing::debug!(%error, group = group_id.as_str(), "cannot leave the group; the member is removed when its session times out");
     }
 }

@@ -44,7 +44,7 @@ pub enum ConnectionError {
     #[error("the connection broke: {0}")]
     Broken(Arc<io::Error>),
     /// The node announced an answer that is too long, or shorter than its header.
-    #[error("the node announced an answer of {size} bytes, 4 to {limit} are allowed")]
+    #[error("the node announced a response of {size} bytes, outside the allowed range of 4 to {limit}")]
     AnswerSize {
         /// Bytes announced.
         size: i32,
@@ -55,7 +55,7 @@ pub enum ConnectionError {
     #[error("{0}")]
     OtherProtocol(OtherProtocol),
     /// The node answered in another order, or a request that was not sent.
-    #[error("the node answered request {found} where the answer to {expected:?} was due")]
+    #[error("the node responded to request {found}, but the response to {expected:?} was expected")]
     Correlation {
         /// The correlation id of the oldest request in flight, if there was one.
         expected: Option<i32>,
@@ -63,10 +63,10 @@ pub enum ConnectionError {
         found: i32,
     },
     /// An answer is malformed.
-    #[error("the node's answer is malformed: {0}")]
+    #[error("the node's response is malformed: {0}")]
     Malformed(Arc<DecodeError>),
     /// The node did not answer in time.
-    #[error("no answer to {api} within {} ms", .after.as_millis())]
+    #[error("no response to {api} within {} ms", .after.as_millis())]
     TimedOut {
         /// The API of the request.
         api: ApiKey,
@@ -85,10 +85,10 @@ pub enum ConnectionError {
     #[error("the login failed: {0}")]
     Authentication(String),
     /// The node refused to list its API versions.
-    #[error("the node refused to say which APIs it speaks: {0}")]
+    #[error("the node refused the ApiVersions request: {0}")]
     Negotiation(ErrorCode),
     /// The connection was idle for longer than its limit.
-    #[error("the connection was not used for long")]
+    #[error("the connection was idle for too long")]
     Idle,
     /// The client closed the connection.
     #[error("the client closed the connection")]

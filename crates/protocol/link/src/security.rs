@@ -102,7 +102,7 @@ impl Delegation {
             ErrorCode::None => return Ok(()),
             _ if self.is_optional => return Ok(()),
             ErrorCode::IllegalSaslState => {
-                "the broker cannot act for a user, since it is Apache Kafka or an older Ottla: upgrade all brokers"
+                "the broker cannot act on behalf of a user, since it is Apache Kafka or an older Ottla: upgrade all brokers"
             }
             code => answer.error_message.as_deref().unwrap_or_else(|| code.message()),
         };
@@ -260,7 +260,7 @@ impl Security {
         if ErrorCode::from(answer.error_code) != ErrorCode::None {
             let offered: Vec<&str> = answer.mechanisms.iter().map(|name| name.as_str()).collect();
             let offered = match offered.is_empty() {
-                true => "its listener has no SASL".to_owned(),
+                true => "its listener does not use SASL".to_owned(),
                 false => format!("it offers {}", offered.join(", ")),
             };
             return Err(refused(format!("the node does not accept {}: {offered}", login.mechanism)));
@@ -300,7 +300,7 @@ impl Exchange {
             let (login, host) = (login.clone(), host.to_owned());
             let started = tokio::task::spawn_blocking(move || ClientExchange::start(&login, &host));
             let started =
-                tokio::time::timeout(limit, started).await.map_err(|_| "the KDC does not answer")?;
+                tokio::time::timeout(limit, started).await.map_err(|_| "the KDC does not respond")?;
             let (exchange, first) =
                 started.map_err(|error| error.to_string())?.map_err(|error| error.to_string())?;
             return Ok((Self::Kerberos(exchange), Some(first)));
@@ -325,7 +325,7 @@ impl LoginCredentials {
     async fn current(&self, limit: Duration) -> Result<Credentials, String> {
         Ok(match self {
             Self::Fixed(credentials) => credentials.clone(),
-            Self::Kerberos(_) => return Err("a ticket of Kerberos is for one broker".to_owned()),
+            Self::Kerberos(_) => return Err("a Kerberos ticket is valid for only one broker".to_owned()),
             Self::Issued(endpoint) => {
                 let token = endpoint.token(limit).await.map_err(|error| error.to_string())?;
                 Credentials::Bearer { token, extensions: Default::default() }
@@ -376,17 +376,20 @@ fn explain(error: &std::io::Error) -> String {
     let inner = error.get_ref().and_then(|inner| inner.downcast_ref::<Error>());
     match inner {
         Some(Error::InvalidCertificate(CertificateError::UnknownIssuer)) => {
-            "the node's certificate is not trusted: ssl.truststore.location must name a store with its authority".to_owned()
+            "the node's certificate is not trusted: ssl.truststore.location must point to a trust store \
+             with its CA certificate"
+                .to_owned()
         }
         Some(Error::InvalidMessage(InvalidMessage::InvalidContentType)) => {
-            "the port speaks no TLS: security.protocol=PLAINTEXT or SASL_PLAINTEXT would fit".to_owned()
+            "the port speaks no TLS: set security.protocol=PLAINTEXT or SASL_PLAINTEXT".to_owned()
         }
         Some(Error::AlertReceived(AlertDescription::CertificateRequired)) => {
             "the node requires a certificate: set ssl.keystore.location".to_owned()
         }
-        Some(Error::InvalidCertificate(CertificateError::Expired | CertificateError::ExpiredContext { .. })) => {
-            "the node's certificate has expired: replace its key store, or check this machine's clock".to_owned()
-        }
+        Some(Error::InvalidCertificate(
+            CertificateError::Expired | CertificateError::ExpiredContext { .. },
+        )) => "the node's certificate has expired: replace its key store, or check this machine's clock"
+            .to_owned(),
         Some(Error::AlertReceived(AlertDescription::CertificateExpired)) => {
             "this client's certificate has expired: replace its key store".to_owned()
         }

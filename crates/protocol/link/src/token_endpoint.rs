@@ -55,7 +55,7 @@ pub(crate) enum TokenError {
     Unreachable { url: String, error: io::Error },
     #[error("{url} refuses to issue a token: status {status}")]
     Refused { url: String, status: u16 },
-    #[error("{0} answers without an access_token")]
+    #[error("the response from {0} has no access_token")]
     Missing(String),
 }
 

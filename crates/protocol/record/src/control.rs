@@ -56,7 +56,7 @@ pub enum InvalidControlRecord {
         version: i16,
     },
     /// The type is neither commit nor abort.
-    #[error("control record of type {0} does not end a transaction, 0 or 1 would")]
+    #[error("control record of type {0} does not end a transaction, expected type 0 or 1")]
     NotAMarker(i16),
 }
 

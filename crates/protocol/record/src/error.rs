@@ -8,7 +8,7 @@ use crate::compression::{DecompressError, UnknownCodec};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum BatchError {
     /// The bytes end within the batch, because of a crash, or because a fetch reached its size limit.
-    #[error("the batch is cut off: {have} of at least {need} bytes are there")]
+    #[error("the batch is cut off: only {have} of at least {need} bytes are there")]
     Truncated {
         /// Number of bytes.
         have: usize,
@@ -16,7 +16,7 @@ pub enum BatchError {
         need: usize,
     },
     /// The length field is too small.
-    #[error("batch length {length} is below {minimum}, the least that its format allows")]
+    #[error("batch length {length} is below {minimum}, the minimum for its format")]
     LengthTooSmall {
         /// The length in the batch.
         length: i32,
@@ -90,10 +90,10 @@ pub struct InvalidRecord {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum RecordDefect {
     /// The batch or the record ends within a field.
-    #[error("bytes end within its {0}")]
+    #[error("the data ends within its {0}")]
     Truncated(Field),
     /// A varint is too long for its type.
-    #[error("its {0} is a varint without end")]
+    #[error("its {0} is an unterminated varint")]
     EndlessVarint(Field),
     /// The record's size exceeds the rest of the batch.
     #[error("its size is {declared} bytes but {left} are left in the batch")]

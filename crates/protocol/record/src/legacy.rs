@@ -47,7 +47,7 @@ impl<'a> LegacyRecords<'a> {
         }
         let codec = batch.attributes.codec()?;
         if codec == Codec::Zstd {
-            return Err(RecordsError::LegacyWrapper("zstd came after its format"));
+            return Err(RecordsError::LegacyWrapper("this message format does not support zstd"));
         }
         let (_, value) = key_and_value(batch.records_bytes())
             .map_err(|_| RecordsError::LegacyWrapper("its value is cut off"))?;
@@ -253,7 +253,7 @@ mod tests {
         };
         check(wrapper(1, Codec::Gzip.id(), &[]), "it holds no messages");
         check(message(1, Codec::Gzip.id(), 0, None), "its value is null");
-        check(message(1, Codec::Zstd.id(), 0, Some(b"")), "zstd came after its format");
+        check(message(1, Codec::Zstd.id(), 0, Some(b"")), "this message format does not support zstd");
         let mut cut = wrapper(1, Codec::Gzip.id(), &inner());
         cut[30] = 0x7f;
         check(cut, "its value is cut off");

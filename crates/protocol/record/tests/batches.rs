@@ -44,7 +44,10 @@ fn iterator_distinguishes_end_truncation_and_garbage() {
     assert!(error.is_truncated());
     assert_eq!(
         error.to_string(),
-        format!("at byte {first}: the batch is cut off: {} of at least {need} bytes are there", need - 1)
+        format!(
+            "at byte {first}: the batch is cut off: only {} of at least {need} bytes are there",
+            need - 1
+        )
     );
 
     let mut garbage = bytes;

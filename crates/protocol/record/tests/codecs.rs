@@ -246,7 +246,7 @@ fn lz4_frames_with_all_options_of_kafka_are_read() {
     decompressor.decompress(Codec::Lz4, &broken).expect_err("a block does not match its checksum");
     let linked = frame(FrameInfo::new().block_mode(BlockMode::Linked));
     let error = decompressor.decompress(Codec::Lz4, &linked).expect_err("Kafka refuses such blocks");
-    assert_eq!(error.to_string(), "lz4 data is corrupt: its blocks depend on each other");
+    assert_eq!(error.to_string(), "lz4 data is corrupt: dependent blocks are not supported");
     let mut bytes = compressed(Codec::Lz4, &input);
     bytes[6] ^= 1;
     let error = decompressor.decompress(Codec::Lz4, &bytes).expect_err("a wrong header checksum");

@@ -147,7 +147,8 @@ impl BearerRules {
             && claims.get("_claim_names").is_some_and(|elsewhere| elsewhere.get(claim).is_some())
         {
             return Err(RefusedToken::new(format!(
-                "it has too many groups for its claim {claim:?}: let the provider send only those of this application"
+                "it has too many groups for its claim {claim:?}: configure the identity provider to send \
+                 only this application's groups"
             )));
         }
         Ok(Principal::user(name).with_groups(groups.map(texts).unwrap_or_default()))
@@ -165,7 +166,7 @@ impl BearerRules {
         if !self.is_signed {
             return has_none
                 .then_some(())
-                .ok_or_else(|| RefusedToken::new("it is signed, and no key is known to check it with"));
+                .ok_or_else(|| RefusedToken::new("it is signed, and no key is available to verify it"));
         }
         // Forged tokens may spell "none" in other cases.
         if signature.is_empty() || algorithm.eq_ignore_ascii_case("none") {
@@ -201,10 +202,10 @@ impl BearerRules {
         // Kafka's two validators differ: the one for signed tokens ignores the time of issue.
         let begins = time("nbf")?.max(issued.filter(|_| !self.is_signed));
         if begins.is_some_and(|begins| begins > now.0.saturating_add(self.clock_skew_ms)) {
-            return Err(RefusedToken::new("it does not hold yet"));
+            return Err(RefusedToken::new("it is not valid yet"));
         }
         if issued.is_some_and(|issued| expires < issued || expires == issued && !self.is_signed) {
-            return Err(RefusedToken::new("it expired when it was issued"));
+            return Err(RefusedToken::new("it was already expired when it was issued"));
         }
         Ok(Timestamp(expires))
     }
@@ -227,7 +228,7 @@ impl BearerRules {
             let audiences = audiences.unwrap_or_default().join(", ");
             RefusedToken::new(match &*self.audiences {
                 [] => format!(
-                    "it is for the audience {audiences:?}, and sasl.oauthbearer.expected.audience names none"
+                    "it is for the audience {audiences:?}, but sasl.oauthbearer.expected.audience is not set"
                 ),
                 expected => format!("its audience is {audiences:?}, not {:?}", expected.join(", ")),
             })
@@ -262,7 +263,7 @@ fn texts(value: &Value) -> Vec<&str> {
 fn object(part: &str, name: &str) -> Result<Map<String, Value>, RefusedToken> {
     let bytes = BASE64_URL_SAFE_NO_PAD.decode(part.trim_end_matches('='));
     let object = bytes.ok().and_then(|bytes| serde_json::from_slice(&bytes).ok());
-    object.ok_or_else(|| RefusedToken::new(format!("its {name} is not an object of JSON in base64url")))
+    object.ok_or_else(|| RefusedToken::new(format!("its {name} is not a JSON object in base64url")))
 }
 
 #[cfg(test)]
@@ -296,7 +297,7 @@ mod tests {
         check_refused(unsigned(&rules, r#"{"sub":"alice","exp":100}"#), "it has expired");
         check_refused(unsigned(&rules, r#"{"sub":"alice"}"#), "it has no claim \"exp\"");
         check_refused(unsigned(&rules, r#"{"exp":101}"#), "it has no claim \"sub\"");
-        check_refused(unsigned(&rules, r#"{"sub":"a","exp":102,"iat":101}"#), "it does not hold yet");
+        check_refused(unsigned(&rules, r#"{"sub":"a","exp":102,"iat":101}"#), "it is not valid yet");
         check_refused(unsigned(&rules, r#"{"sub":"a","exp":"1"}"#), "its claim \"exp\" is not a number");
         let tolerant = BearerRules { clock_skew_ms: 1000, ..rules };
         assert!(unsigned(&tolerant, r#"{"sub":"alice","exp":99.5,"iat":90}"#).is_ok());
@@ -332,7 +333,7 @@ mod tests {
             check_refused(rules.check(NOW, &forged, |_| true), "it is not signed");
         }
         let unexpected = BearerRules::default().check(NOW, &signed, |_| true);
-        check_refused(unexpected, "it is signed, and no key is known to check it with");
+        check_refused(unexpected, "it is signed, and no key is available to verify it");
     }
 
     #[test]
@@ -343,9 +344,9 @@ mod tests {
         assert_eq!(check(r#"{"sub":"a","exp":999,"iat":200}"#), Ok(()));
         assert_eq!(check(r#"{"sub":"a","exp":999,"iat":200,"nbf":130}"#), Ok(()));
         let early = check(r#"{"sub":"a","exp":999,"iat":100,"nbf":131}"#).unwrap_err();
-        assert_eq!(early.reason, "it does not hold yet");
+        assert_eq!(early.reason, "it is not valid yet");
         let expired = check(r#"{"sub":"a","exp":199,"iat":200}"#).unwrap_err();
-        assert_eq!(expired.reason, "it expired when it was issued");
+        assert_eq!(expired.reason, "it was already expired when it was issued");
     }
 
     #[test]
@@ -354,7 +355,7 @@ mod tests {
         let claims = r#"{"sub":"a","exp":101,"iat":99,"aud":["kafka","b"]}"#;
         check_refused(
             rules.check(NOW, &token(r#"{"alg":"RS256"}"#, claims, "x"), |_| true),
-            "it is for the audience \"kafka, b\", and sasl.oauthbearer.expected.audience names none",
+            "it is for the audience \"kafka, b\", but sasl.oauthbearer.expected.audience is not set",
         );
     }
 

@@ -59,7 +59,9 @@ impl KerberosRules {
         let is_well_formed = parts.len() <= 3 && !realm.contains(['@', '/']);
         match self.rules.iter().find_map(apply).filter(|_| is_well_formed) {
             Some(user) if !user.contains(['/', '@']) => Ok(user),
-            Some(user) => Err(format!("sasl.kerberos.principal.to.local.rules leave / or @ in {user:?}")),
+            Some(user) => Err(format!(
+                "sasl.kerberos.principal.to.local.rules produce the name {user:?}, which still contains / or @"
+            )),
             None => Err(format!("none of sasl.kerberos.principal.to.local.rules applies to {principal:?}")),
         }
     }

@@ -134,13 +134,13 @@ pub enum Problem {
     #[error("is a string of {0} bytes, at most 32767 are allowed")]
     StringTooLong(usize),
     /// The value is longer than its 32-bit length can express.
-    #[error("is of length {0}, more than its length field can say")]
+    #[error("is of length {0}, which exceeds the maximum of its length field")]
     TooLong(usize),
     /// Unknown tagged fields in a version that has no tagged fields.
     #[error("are set, but this version is not flexible")]
     TagsUnsupported,
     /// The unknown tagged fields were read out of order and cannot be written so.
-    #[error("hold tag {tag} after tag {previous}, tags must ascend")]
+    #[error("contain tag {tag} after tag {previous}, tags must ascend")]
     TagOrder {
         /// The tag that is not higher than the one before.
         tag: u32,
@@ -148,10 +148,10 @@ pub enum Problem {
         previous: u32,
     },
     /// An unknown tagged field has a tag that can be read but not written.
-    #[error("hold tag {0}, the highest is 2147483646")]
+    #[error("contain tag {0}, the highest is 2147483646")]
     TagTooHigh(u32),
     /// An unknown tagged field has the tag of a known field.
-    #[error("hold tag {0}, which belongs to a known field")]
+    #[error("contain tag {0}, which belongs to a known field")]
     TagClash(u32),
 }
 

@@ -191,20 +191,20 @@ fn disordered_unknown_tags_are_read_but_not_written() {
     write_error(
         &descending,
         12,
-        expect!["FetchRequest version 12, (tagged fields) hold tag 8 after tag 9, tags must ascend"],
+        expect!["FetchRequest version 12, (tagged fields) contain tag 8 after tag 9, tags must ascend"],
     );
     let twice = FetchRequest::decode(fetch_with_tags(&[2, 9, 0, 9, 1, 7]), 12).unwrap();
     assert_eq!(twice.unknown_tagged_fields.as_slice().len(), 2);
     write_error(
         &twice,
         12,
-        expect!["FetchRequest version 12, (tagged fields) hold tag 9 after tag 9, tags must ascend"],
+        expect!["FetchRequest version 12, (tagged fields) contain tag 9 after tag 9, tags must ascend"],
     );
     let highest = &[1, 0xff, 0xff, 0xff, 0xff, 0x07, 0];
     write_error(
         &FetchRequest::decode(fetch_with_tags(highest), 12).unwrap(),
         12,
-        expect!["FetchRequest version 12, (tagged fields) hold tag 2147483647, the highest is 2147483646"],
+        expect!["FetchRequest version 12, (tagged fields) contain tag 2147483647, the highest is 2147483646"],
     );
     let mut mended = twice;
     mended.unknown_tagged_fields.insert(9, Bytes::from_static(&[7]));
@@ -253,7 +253,7 @@ fn unknown_tags_are_written_among_known_ones() {
     write_error(
         &request,
         12,
-        expect!["FetchRequest version 12, (tagged fields) hold tag 1, which belongs to a known field"],
+        expect!["FetchRequest version 12, (tagged fields) contain tag 1, which belongs to a known field"],
     );
     let mut request = FetchRequest::default();
     request.unknown_tagged_fields.insert(99, Bytes::from_static(b"x"));

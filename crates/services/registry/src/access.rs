@@ -16,7 +16,7 @@ pub enum AccessError {
     #[error(transparent)]
     Registry(#[from] RegistryError),
     /// The login comes from a source that is not supported.
-    #[error("{key}={source_name} is not supported; {supported} is")]
+    #[error("{key}={source_name} is not supported; use {supported}")]
     Credentials {
         /// The setting.
         key: &'static str,
@@ -99,7 +99,7 @@ mod tests {
         assert_eq!(login(&[("bearer.auth.token", "abc")], None), Ok(Some("Bearer abc".to_owned())));
         assert_eq!(
             login(&[("basic.auth.credentials.source", "SASL_INHERIT")], None),
-            Err("basic.auth.credentials.source=SASL_INHERIT is not supported; USER_INFO is".to_owned())
+            Err("basic.auth.credentials.source=SASL_INHERIT is not supported; use USER_INFO".to_owned())
         );
     }
 

@@ -34,7 +34,7 @@ pub enum FetchError {
     #[error("the schema type {0} is unknown")]
     Type(String),
     /// It references too many schemas.
-    #[error("the schema uses more than {REFERENCED_MAX} others, or leads in a circle")]
+    #[error("the schema has more than {REFERENCED_MAX} references, or a circular reference")]
     References,
 }
 

@@ -47,7 +47,8 @@ pub struct Denied {
     pub is_disabled: bool,
 }
 
-const DISABLED: &str = ", since its account is disabled, renamed or deleted in the directory; an administrator can give its jobs to a team";
+const DISABLED: &str = ", since its account is disabled, renamed or deleted in the directory; an administrator can transfer \
+     its jobs to a team";
 
 fn resource(kind: ResourceType, name: &str) -> String {
     match kind {
@@ -129,7 +130,7 @@ impl Cluster {
     ///
     /// Why it may not.
     pub fn check_acting(&self, user: &Principal, team: &Principal) -> Result<(), String> {
-        self.authorizer().ok_or("teams need a node with authorizer.class.name")?.check_acting(user, team)
+        self.authorizer().ok_or("teams require a node with authorizer.class.name")?.check_acting(user, team)
     }
 
     /// Checks that the caller gains no right by a job of its own, which lacks the groups of its token.

@@ -92,7 +92,7 @@ pub enum TopicError {
     NotWritten(String, ProduceError),
     /// Kafka has taken the records, but the follower has not reached them.
     #[error(
-        "the change is written to {0}, but was not read back in time: look whether it is there before you repeat it"
+        "the change was written to {0}, but was not read back in time: check whether it took effect before you retry"
     )]
     NotReadBack(String),
 }
@@ -341,7 +341,7 @@ impl FollowedTopic {
                     tracing::info!(
                         topic = self.name(),
                         factor,
-                        "the cluster has fewer brokers than replicas"
+                        "the cluster has fewer brokers than replicas; lowering the replication factor"
                     );
                 }
                 _ => return Err(error),

@@ -28,7 +28,9 @@ pub fn describe_login(login: &KafkaLogin) -> Result<Value, String> {
         Some(Login { mechanism, credentials: LoginCredentials::Kerberos(login) }) => {
             json!([mechanism.as_str(), login.principal, login.keytab, login.ticket_cache, login.service])
         }
-        Some(other) => return Err(format!("a login with {} cannot be handed to a process", other.mechanism)),
+        Some(other) => {
+            return Err(format!("a login with {} cannot be passed to a child process", other.mechanism));
+        }
     };
     let delegation = security
         .delegation()

@@ -36,7 +36,7 @@ pub struct LoginRules {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum LoginError {
     /// It has sent no login. The text says which ones the port takes.
-    #[error("this port needs a login: {0}")]
+    #[error("this port requires a login: {0}")]
     Missing(&'static str),
     /// The user is unknown, or has another password.
     #[error("user or password is wrong")]
@@ -45,11 +45,11 @@ pub enum LoginError {
     #[error("the bearer token is not valid")]
     WrongToken,
     /// The certificate names no user.
-    #[error("the certificate names no user: {0}")]
+    #[error("the certificate does not map to a user: {0}")]
     WrongCertificate(String),
     /// The request claims to come from another service, and cannot prove it.
     #[error(
-        "the ticket of another node cannot be checked: check that node's clock and the broker that it uses"
+        "the ticket of another node cannot be verified: check that node's clock and the broker that it uses"
     )]
     WrongTicket,
     /// Too many passwords wait for their check.
@@ -272,12 +272,13 @@ impl Logins {
             return Ok(Login::lasting(Caller::new(Principal::anonymous(), address)));
         }
         Err(LoginError::Missing(match (rules.takes_passwords, rules.takes_tokens) {
-            (true, true) => "a user of Kafka with its password (HTTP Basic), or a bearer token",
-            (true, false) => "a user of Kafka with its password (HTTP Basic)",
+            (true, true) => "a Kafka user name and password (HTTP Basic), or a bearer token",
+            (true, false) => "a Kafka user name and password (HTTP Basic)",
             (false, true) => "a bearer token",
             (false, false) if rules.certificates.is_some() => "a client certificate",
             (false, false) => {
-                "the node has no SASL listener, so give this port TLS and ssl.client.auth, and show a client certificate"
+                "the node has no SASL listener, so enable TLS and ssl.client.auth on this port, and \
+                 present a client certificate"
             }
         }))
     }

@@ -73,7 +73,7 @@ impl Regions {
                     ErrorCode::TopicAuthorizationFailed | ErrorCode::UnsupportedVersion
                 ) =>
             {
-                tracing::warn!(topic, %error, "cannot see whether the topic must stay in a region");
+                tracing::warn!(topic, %error, "cannot determine whether the topic must stay in a region");
                 Region::ANYWHERE
             }
             // Otherwise each record would wait for a timeout.
@@ -143,7 +143,10 @@ impl Regions {
         let changes = [(ConfigResource::new(ConfigResourceType::Topic, topic), vec![change])].into();
         let altered = self.admin.incremental_alter_configs(&changes, AlterConfigsOptions::default()).await;
         altered.into_values().collect::<Result<(), _>>()?;
-        tracing::info!("the topic {topic} must now stay in {shared}, since it has records of such a topic");
+        tracing::info!(
+            "the topic {topic} must now stay in {shared}, because it receives records from a topic that \
+             is restricted to a region"
+        );
         self.known.lock().insert(topic.to_owned(), (Instant::now(), shared));
         Ok(())
     }

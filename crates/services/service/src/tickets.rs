@@ -132,12 +132,12 @@ async fn fetch(fetcher: &mut Option<Fetcher>, cluster: &Cluster, issuer: i32) ->
             tracing::warn!(
                 node = issuer,
                 problem = answer.error_message.as_deref(),
-                "a node withholds the key of its tickets"
+                "a node refused to provide its ticket key"
             );
             None
         }
         Err(error) => {
-            tracing::debug!(node = issuer, %error, "a node cannot be asked for the key of its tickets");
+            tracing::debug!(node = issuer, %error, "cannot request the ticket key from a node");
             None
         }
     }

@@ -20,7 +20,7 @@ pub struct BodyLimits {
 #[derive(Debug, thiserror::Error)]
 pub enum BodyError {
     /// It is longer than allowed.
-    #[error("the body has {bytes} bytes or more")]
+    #[error("the body reached the size limit of {bytes} bytes")]
     TooLong {
         /// What has arrived of it.
         bytes: usize,

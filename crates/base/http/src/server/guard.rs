@@ -101,7 +101,8 @@ impl PortGuard {
         if !is_name_safe && self.checks_host(headers) && !self.is_own_host(host) {
             let name = host_name(host);
             let message = format!(
-                "this server has no login, and does not know itself as {name}: call it by its address, or add the name to {ALLOW_HOSTS}"
+                "this server has no authentication and does not accept the host name {name}: use its IP \
+                 address, or add the name to {ALLOW_HOSTS}"
             );
             return Err((StatusCode::MISDIRECTED_REQUEST, message));
         }
@@ -149,10 +150,10 @@ impl PortGuard {
 
     fn refusal(&self, origin: &str) -> Refusal {
         let remedy = match &self.rules.origins {
-            Some(origins) => format!("{} names the pages that may call it", origins.key),
-            None => "a proxy in front of it must pass on the header Host".to_owned(),
+            Some(origins) => format!("add the origin to {} to allow it", origins.key),
+            None => "a reverse proxy must forward the original Host header".to_owned(),
         };
-        (StatusCode::FORBIDDEN, format!("this server refuses requests of pages from {origin}; {remedy}"))
+        (StatusCode::FORBIDDEN, format!("this server refuses requests from the origin {origin}; {remedy}"))
     }
 }
 

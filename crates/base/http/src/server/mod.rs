@@ -203,7 +203,7 @@ fn give_way(niceness: i32) {
     if niceness > 0
         && let Err(error) = rustix::process::nice(niceness)
     {
-        tracing::debug!(%error, "a server's threads keep their priority");
+        tracing::debug!(%error, "cannot lower the priority of the server's threads");
     }
 }
 

@@ -157,7 +157,8 @@ impl StallWatch {
         if since.elapsed() >= MemoryPressure::STALL_MAX && (self.pressure.state)() == MemoryState::Exhausted {
             tracing::warn!(
                 temporary_file = self.spill_failure.map(tracing::field::display),
-                "closed the connection of a client that has stopped reading, since others wait for memory; see ottla.memory"
+                "closed the connection of a client that has stopped reading, because other requests are \
+                 waiting for memory; see ottla.memory"
             );
             return Poll::Ready(io::ErrorKind::TimedOut.into());
         }

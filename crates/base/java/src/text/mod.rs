@@ -48,13 +48,13 @@ pub struct TextError {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TextProblem {
     /// Most likely a letter of a code page such as Windows-1252.
-    #[error("the byte 0x{0:02X} is not UTF-8, but of another encoding")]
+    #[error("the byte 0x{0:02X} is not valid UTF-8")]
     NotUtf8(u8),
     /// Half of a surrogate pair, or a single byte at the end.
-    #[error("half a character of UTF-16")]
+    #[error("incomplete UTF-16 character")]
     HalfCharacter,
     /// Four bytes for each character.
-    #[error("the file is UTF-32, which is not read")]
+    #[error("the file is UTF-32, which is not supported")]
     Utf32,
 }
 

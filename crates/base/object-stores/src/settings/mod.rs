@@ -93,7 +93,7 @@ fn check_prefix(name: &str, prefix: &str) -> Result<(), String> {
     if is_usable_key(&format!("{prefix}x")) {
         return Ok(());
     }
-    Err(format!("{name} is '{prefix}': it must not begin with a slash, nor have '//', './' or '../' in it"))
+    Err(format!("{name} is '{prefix}': it must not begin with a slash, or contain '//', './' or '../'"))
 }
 
 fn endpoint(name: &str, url: &str) -> Result<String, String> {
@@ -102,7 +102,7 @@ fn endpoint(name: &str, url: &str) -> Result<String, String> {
     let is_allowed = |character: char| character.is_ascii_alphanumeric() || "-._~:/[]%".contains(character);
     if host.is_empty() || host.starts_with(['/', ':']) || !host.chars().all(is_allowed) {
         return Err(format!(
-            "{name} must be a URL such as https://store.example.com:9000, without user and parameters"
+            "{name} must be a URL such as https://store.example.com:9000, without user information or parameters"
         ));
     }
     Ok(url.to_owned())
@@ -126,7 +126,7 @@ fn milliseconds(name: &str, value: &str) -> Result<Duration, String> {
     let number = value.parse().ok().filter(|number| *number > 0);
     number
         .map(Duration::from_millis)
-        .ok_or_else(|| format!("{name} is '{value}': it must be milliseconds, at least 1"))
+        .ok_or_else(|| format!("{name} is '{value}': it must be a number of milliseconds, at least 1"))
 }
 
 /// Other stores than Amazon's seldom have a host for each bucket, and Amazon's certificate does not cover names with dots.

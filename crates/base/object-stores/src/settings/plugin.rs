@@ -117,7 +117,8 @@ impl Keys<'_> {
             (Some(id), Some(secret), None, None) => Ok(S3Login::Keys { id, secret, token }),
             (None, None, Some(file), None) => Ok(S3Login::File(KeyFile { path: file.into(), profile: None })),
             (None, None, None, Some(class)) if !MACHINE_PROVIDERS.contains(&last_part(&class)) => Err(format!(
-                "rsm.config.storage.aws.credentials.provider.class is '{class}': Ottla runs no Java, and only knows {}",
+                "rsm.config.storage.aws.credentials.provider.class is '{class}': Ottla cannot run Java \
+                 classes, and supports only {}",
                 MACHINE_PROVIDERS.join(", ")
             )),
             (None, None, None, _) => Ok(S3Login::Machine),

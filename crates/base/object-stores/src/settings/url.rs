@@ -23,9 +23,10 @@ const S3_PARAMETERS: &[&str] = &[
 const GCS_PARAMETERS: &[&str] = &["endpoint", "credentials", "credentials.file", "timeout.ms"];
 const AZURE_PARAMETERS: &[&str] = &["endpoint", "account", "credentials", "timeout.ms"];
 
-const NO_KEYS: &str = "the URL must not have keys, since it is shown in logs and lists of processes: \
-                       put them into the environment, such as AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY";
-const OR_INSTANCE: &str = "or add credentials=instance to the URL for the role of this machine";
+const NO_KEYS: &str = "the URL must not contain access keys, because it appears in logs and process \
+                       lists: use environment variables such as AWS_ACCESS_KEY_ID and \
+                       AWS_SECRET_ACCESS_KEY";
+const OR_INSTANCE: &str = "or add credentials=instance to the URL to use this machine's instance role";
 
 impl StoreSettings {
     /// Reads `s3://bucket/prefix`, `gs://bucket/prefix`, `az://container/prefix`, each with parameters, `file:///path`, or the path of
@@ -36,7 +37,10 @@ impl StoreSettings {
     pub fn from_url(url: &str, variable: &dyn Fn(&str) -> Option<String>) -> Result<Self, String> {
         let Some((scheme, rest)) = url.split_once("://") else {
             if url.is_empty() || ["s3:", "gs:", "az:", "file:"].iter().any(|scheme| url.starts_with(scheme)) {
-                return Err("a store is a URL such as s3://bucket/prefix, or the path of a folder".to_owned());
+                return Err(
+                    "expected an object store URL such as s3://bucket/prefix, or the path of a folder"
+                        .to_owned(),
+                );
             }
             return Ok(Self::folder(url.into()));
         };
@@ -48,14 +52,13 @@ impl StoreSettings {
                 return Ok(Self::folder(decoded(rest)?.into()));
             }
             "file" => {
-                return Err(
-                    "the URL of a folder has three slashes and no parameters: file:///path".to_owned()
-                );
+                return Err("a file URL must have three slashes and no parameters: file:///path".to_owned());
             }
             _ => {
                 return Err(format!(
-                    "{scheme}:// is not a kind of store: use s3://, gs://, az://, file:// or the path of a folder. For a server like S3, \
-                     write s3://bucket/prefix?endpoint=https://host:port"
+                    "{scheme}:// is not a supported object store: use s3://, gs://, az://, file:// or the \
+                     path of a folder. For an S3-compatible server, use \
+                     s3://bucket/prefix?endpoint=https://host:port"
                 ));
             }
         };
@@ -89,7 +92,7 @@ impl StoreSettings {
 
 fn decoded(text: &str) -> Result<String, String> {
     let text = percent_decode_str(text).decode_utf8();
-    text.map(String::from).map_err(|_| "the escapes with % in the URL are not UTF-8".to_owned())
+    text.map(String::from).map_err(|_| "the percent-encoded characters in the URL are not UTF-8".to_owned())
 }
 
 fn parameters(query: &str, known: &[&str]) -> Result<BTreeMap<String, String>, String> {
@@ -102,7 +105,7 @@ fn parameters(query: &str, known: &[&str]) -> Result<BTreeMap<String, String>, S
                 return Err(NO_KEYS.to_owned());
             }
             return Err(format!(
-                "the URL has the unknown parameter '{name}': known are {}",
+                "the URL has the unknown parameter '{name}': the supported parameters are {}",
                 known.join(", ")
             ));
         }
@@ -145,7 +148,7 @@ impl Source<'_> {
                 Err("the URL has both credentials and credentials.file: remove one".to_owned())
             }
             Some(_) => {
-                Err("the parameter credentials can only be 'instance'; keys come from the environment"
+                Err("the parameter credentials can only be 'instance'; access keys are read from environment variables"
                     .to_owned())
             }
         }
@@ -162,14 +165,17 @@ impl Source<'_> {
             // Other stores than Amazon's take this one unless they are told otherwise.
             None if requests.endpoint.is_some() => "us-east-1".to_owned(),
             None => {
-                return Err("S3 needs the bucket's region: add ?region=… to the URL, or set AWS_REGION. \
-                            For another store than Amazon's, add ?endpoint=https://host:port"
+                return Err("S3 requires the bucket's region: add ?region=… to the URL, or set AWS_REGION. \
+                            For another S3-compatible store, add ?endpoint=https://host:port"
                     .to_owned());
             }
         };
         let profile = self.parameters.get("profile").cloned();
         if profile.is_some() && !self.parameters.contains_key("credentials.file") {
-            return Err("the URL has a profile, and needs its file: add credentials.file=PATH".to_owned());
+            return Err(
+                "the URL specifies a profile, which requires a credentials file: add credentials.file=PATH"
+                    .to_owned(),
+            );
         }
         let keys = self.variable(&["AWS_ACCESS_KEY_ID"]).zip(self.variable(&["AWS_SECRET_ACCESS_KEY"]));
         let login = if self.is_instance()? {
@@ -185,7 +191,7 @@ impl Source<'_> {
             }
         } else {
             return Err(format!(
-                "S3 needs keys: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, {OR_INSTANCE}"
+                "S3 requires access keys: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, {OR_INSTANCE}"
             ));
         };
         let is_path_style = self
@@ -201,7 +207,8 @@ impl Source<'_> {
             Some(file) => GcsLogin::File(file),
             None => {
                 return Err(format!(
-                    "Google Cloud Storage needs the key of a service account: set GOOGLE_APPLICATION_CREDENTIALS to its file, {OR_INSTANCE}"
+                    "Google Cloud Storage requires a service account key: set \
+                     GOOGLE_APPLICATION_CREDENTIALS to its file, {OR_INSTANCE}"
                 ));
             }
         };
@@ -212,7 +219,7 @@ impl Source<'_> {
         let account = self.parameters.get("account").cloned();
         let account = account
             .or_else(|| self.variable(&["AZURE_STORAGE_ACCOUNT_NAME", "AZURE_STORAGE_ACCOUNT"]))
-            .ok_or("Azure needs the storage account: add ?account=… to the URL, or set AZURE_STORAGE_ACCOUNT_NAME")?;
+            .ok_or("Azure requires the storage account: add ?account=… to the URL, or set AZURE_STORAGE_ACCOUNT_NAME")?;
         let login = if self.is_instance()? {
             AzureLogin::Machine
         } else if let Some(key) = self.variable(&["AZURE_STORAGE_ACCOUNT_KEY", "AZURE_STORAGE_KEY"]) {
@@ -221,7 +228,7 @@ impl Source<'_> {
             AzureLogin::Signature(Secret(token))
         } else {
             return Err(format!(
-                "Azure needs a key: set AZURE_STORAGE_ACCOUNT_KEY or AZURE_STORAGE_SAS_TOKEN, {OR_INSTANCE}"
+                "Azure requires a key: set AZURE_STORAGE_ACCOUNT_KEY or AZURE_STORAGE_SAS_TOKEN, {OR_INSTANCE}"
             ));
         };
         Ok(Azure { account: Some(word("the account", &account)?), container, login })
@@ -269,17 +276,17 @@ mod tests {
     #[test]
     fn mistakes_are_named_without_keys() {
         for (url, expected) in [
-            ("s3://id:hu/sh@logs", "must not have keys"),
-            ("s3://logs?secretKey=hush", "must not have keys"),
+            ("s3://id:hu/sh@logs", "must not contain access keys"),
+            ("s3://logs?secretKey=hush", "must not contain access keys"),
             ("s3://logs?endpoint=http://id:hush@store", "without user"),
-            ("s3://logs?regoin=a", "'regoin': known are endpoint, region"),
+            ("s3://logs?regoin=a", "'regoin': the supported parameters are endpoint, region"),
             ("s3://logs?region=a&region=b", "twice"),
-            ("s3://logs", "needs the bucket's region"),
+            ("s3://logs", "requires the bucket's region"),
             ("s3://logs?region=a&profile=b", "add credentials.file"),
             ("s3:///a", "the bucket is ''"),
-            ("s3:/logs", "a store is a URL"),
+            ("s3:/logs", "expected an object store URL"),
             ("s3://logs//a", "must not begin with a slash"),
-            ("https://logs", "not a kind of store"),
+            ("https://logs", "not a supported object store"),
             ("file://a/b", "three slashes"),
             ("gs://logs", "GOOGLE_APPLICATION_CREDENTIALS"),
         ] {
@@ -287,6 +294,6 @@ mod tests {
             assert!(error.contains(expected) && !error.contains("hush"), "{url}: {error}");
         }
         let error = StoreSettings::from_url("s3://logs?region=a", &|_| None).expect_err("no keys");
-        assert!(error.starts_with("S3 needs keys"), "{error}");
+        assert!(error.starts_with("S3 requires access keys"), "{error}");
     }
 }

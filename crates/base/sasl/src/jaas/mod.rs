@@ -174,7 +174,7 @@ impl FromStr for JaasFile {
             };
             let modules = Self::read_section(&mut tokens)?;
             if sections.contains_key(&name) {
-                return Err(place.error(format!("the section {name} is there twice")));
+                return Err(place.error(format!("the section {name} is defined twice")));
             }
             sections.insert(name, modules);
         }
@@ -271,7 +271,7 @@ mod tests {
         check("M required a=;", &format!("1, column 14 {of} expected a=\"value\""));
         check(
             "M required a=12secret;",
-            &format!("1, column 14 {of} a value that begins with a digit, a dot or a minus needs quotes"),
+            &format!("1, column 14 {of} a value that begins with a digit, a dot or a minus must be quoted"),
         );
         check(
             "M required a=\"secret\nb\";",

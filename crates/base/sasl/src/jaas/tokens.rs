@@ -51,7 +51,7 @@ impl<'a> Tokens<'a> {
             Some(&quote @ ('"' | '\'')) => Token::Quoted(self.quoted(place, quote)?),
             // Java reads a number here and loses its value.
             Some('0'..='9' | '.' | '-') => {
-                return Err(place.error("a value that begins with a digit, a dot or a minus needs quotes"));
+                return Err(place.error("a value that begins with a digit, a dot or a minus must be quoted"));
             }
             Some(&character) if is_word(character) => Token::Word(self.word()),
             Some(&character) => {

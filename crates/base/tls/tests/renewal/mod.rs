@@ -70,7 +70,7 @@ fn bad_files_keep_the_old_certificate_and_are_reported() {
     };
     for (content, cause) in [
         (String::new(), "has no private key"),
-        (format!("{}{}", new[0], &new[1][..200]), "has no end"),
+        (format!("{}{}", new[0], &new[1][..200]), "has no END line"),
         (format!("{}{}", new[0], old[1]), "does not belong"),
     ] {
         fs::write(&file, content).unwrap();

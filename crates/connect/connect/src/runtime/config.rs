@@ -361,7 +361,7 @@ mod tests {
             config.resolved(&settings(&[("a", "${env:OTTLA_BOOTSTRAP_SERVERS}"), ("b", "${topic}")]));
         assert_eq!(resolved.unwrap(), settings(&[("a", "a:1"), ("b", "${topic}")]));
         let error = config.resolved(&settings(&[("password", "${env:NO_SUCH_NAME}")])).unwrap_err();
-        assert!(error.starts_with("password: ${env:NO_SUCH_NAME} stands for nothing"), "{error}");
+        assert!(error.starts_with("password: ${env:NO_SUCH_NAME} cannot be resolved"), "{error}");
     }
 
     #[test]

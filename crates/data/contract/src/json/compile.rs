@@ -365,7 +365,7 @@ impl<'a> Compiler<'a> {
     fn count(&self, keyword: &str) -> Result<Option<usize>> {
         let Some(text) = self.number(keyword)? else { return Ok(None) };
         let count = text.parse::<f64>().ok().filter(|count| *count >= 0.0 && Number::new(text).is_integer());
-        let count = count.ok_or_else(|| format!("'{keyword}' must be a whole number from 0, not {text}"))?;
+        let count = count.ok_or_else(|| format!("'{keyword}' must be a non-negative integer, not {text}"))?;
         Ok(Some(count as usize))
     }
 

@@ -53,10 +53,11 @@ impl Failure<'_> {
             Cause::Name => Violation::new("'propertyNames' does not allow this name"),
             Cause::Ambiguous => Violation::new("it matches more than one alternative of 'oneOf'"),
             Cause::Steps => Violation::new(format_args!(
-                "the check takes more than the limit of {STEPS_PER_BYTE} steps for each byte: simplify the schema's alternatives or patterns"
+                "validation exceeds the limit of {STEPS_PER_BYTE} steps per byte: simplify the schema's \
+                 alternatives or patterns"
             )),
             Cause::Depth => Violation::new(format_args!(
-                "the check nests more subschemas than the limit of {DEPTH_MAX}: see whether a '$ref' leads in a circle"
+                "subschema nesting exceeds the limit of {DEPTH_MAX}: check for a circular '$ref'"
             )),
         };
         tape.locate(violation, self.at)
@@ -85,7 +86,7 @@ fn wrong_type(mut kinds: u8, found: Kind) -> String {
 
 fn broken(rule: &Rule, nodes: &[Node], found: Kind) -> String {
     match rule {
-        Rule::Values(values) => format!("the value is none of those allowed: {}", values.shown),
+        Rule::Values(values) => format!("the value is not one of the allowed values: {}", values.shown),
         Rule::Bound { limit, side, is_exclusive } => {
             let relation = match (side, is_exclusive) {
                 (Ordering::Less, true) => "below",
@@ -117,7 +118,7 @@ fn broken(rule: &Rule, nodes: &[Node], found: Kind) -> String {
             let keyword = if matches!(rule, Rule::AnyOf(_)) { "anyOf" } else { "oneOf" };
             format!("it matches no alternative of '{keyword}'")
         }
-        Rule::Not(_) => "it matches what 'not' forbids".to_owned(),
+        Rule::Not(_) => "it matches the schema under 'not'".to_owned(),
         // These only pass on the failures of their subschemas.
         Rule::Items { .. }
         | Rule::Members(_)

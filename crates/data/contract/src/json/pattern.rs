@@ -156,7 +156,7 @@ fn has_back_reference(translated: &str) -> bool {
 fn backtracking(translated: &str) -> Result<Engine, String> {
     let size = expanded_size(&Expr::parse_tree(translated).map_err(|error| error.to_string())?.expr)?;
     if size > EXPANDED_MAX {
-        return Err(format!("with its repetitions it has more than {EXPANDED_MAX} parts"));
+        return Err(format!("it expands to more than {EXPANDED_MAX} parts because of its repetitions"));
     }
     let attempts = BACKTRACKS.into_iter().map(|limit| {
         let mut builder = fancy_regex::RegexBuilder::new(translated);
@@ -170,7 +170,7 @@ fn backtracking(translated: &str) -> Result<Engine, String> {
 fn expanded_size(expr: &Expr) -> Result<usize, String> {
     let times = match expr {
         Expr::LookAround(inner, _) if has_look_around(inner) => {
-            return Err("a look-around within another is not supported".to_owned());
+            return Err("a nested look-around is not supported".to_owned());
         }
         Expr::Repeat { lo, .. } => (*lo).max(1),
         Expr::Empty
@@ -268,7 +268,7 @@ impl Atom {
     fn take(rest: &mut &str) -> Result<Self, String> {
         let text = *rest;
         let mut characters = text.chars();
-        let first = characters.next().ok_or("a class does not end")?;
+        let first = characters.next().ok_or("a character class is not closed")?;
         if first != '\\' {
             *rest = characters.as_str();
             return Ok(Self::Character(first));
@@ -301,7 +301,7 @@ impl Atom {
                 let (character, length) =
                     escape(text.as_bytes(), HalfPairs::Replaced).map_err(|_| invalid())?;
                 if character == char::REPLACEMENT_CHARACTER && !after[..4].eq_ignore_ascii_case("fffd") {
-                    return Err("half of a surrogate pair is not supported".to_owned());
+                    return Err("an incomplete surrogate pair is not supported".to_owned());
                 }
                 (Self::Character(character), length - 2)
             }

@@ -126,7 +126,9 @@ impl<'a> Resources<'a> {
         let resource =
             if uri.is_empty() { Some(&from) } else { names.iter().find_map(|name| self.by_uri.get(*name)) };
         let resource = *resource.ok_or_else(|| {
-            format!("'{reference}' is not among the schema's references, and nothing is fetched")
+            format!(
+                "'{reference}' is not among the schema's references, and external schemas are not fetched"
+            )
         })?;
         let found = if fragment.is_empty() || fragment.starts_with('/') {
             let older = || self.pointer(resource, &fragment.replacen("/$defs/", "/definitions/", 1));
@@ -141,7 +143,7 @@ impl<'a> Resources<'a> {
         } else {
             self.all[resource].anchors.get(&*fragment).map(|json| (*json, resource))
         };
-        found.ok_or_else(|| format!("there is nothing at '{reference}'"))
+        found.ok_or_else(|| format!("the reference '{reference}' cannot be resolved"))
     }
 
     fn pointer(&self, resource: usize, pointer: &str) -> Option<Place<'a>> {
@@ -191,7 +193,7 @@ fn draft_of(json: &Json, outer: Draft) -> Result<Draft, String> {
         "json-schema.org/draft/2019-09/schema" => Ok(Draft::V2019),
         "json-schema.org/draft/2020-12/schema" => Ok(Draft::V2020),
         _ => Err(format!(
-            "'$schema' is '{uri}', but only the drafts 4, 6, 7, 2019-09 and 2020-12 can be checked"
+            "'$schema' is '{uri}', but only the drafts 4, 6, 7, 2019-09 and 2020-12 are supported"
         )),
     }
 }

@@ -254,9 +254,9 @@ impl<'a> Tape<'a> {
             _ => return malformed(at, &problem.to_string()),
         };
         if at == self.source.len() {
-            return malformed(at, &format!("the text ends where {what} should follow"));
+            return malformed(at, &format!("unexpected end of input: expected {what}"));
         }
-        malformed(at, &format!("{what} should be here"))
+        malformed(at, &format!("expected {what}"))
     }
 
     #[cold]

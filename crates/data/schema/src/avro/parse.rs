@@ -60,9 +60,10 @@ impl Parser {
             Json::String(name) => self.by_name(name, namespace),
             Json::Array(branches) => self.union(branches, namespace),
             Json::Object(_) => self.object(json, namespace),
-            _ => {
-                Err(InvalidSchema::new(format!("a type is a name, a list or an object, not {}", json.kind())))
-            }
+            _ => Err(InvalidSchema::new(format!(
+                "a type must be a name, a list or an object, not {}",
+                json.kind()
+            ))),
         }
     }
 
@@ -75,7 +76,7 @@ impl Parser {
         known.copied().ok_or_else(|| {
             let named = if full == written { String::new() } else { format!(" ('{full}')") };
             InvalidSchema::new(format!(
-                "the type '{written}'{named} is neither Avro's nor defined before its use, nor by a reference"
+                "the type '{written}'{named} is not an Avro type, and is not defined earlier in the schema or in a reference"
             ))
         })
     }
@@ -87,11 +88,11 @@ impl Parser {
             let id = self.schema(branch, namespace).map_err(|error| error.at(index))?;
             let kind = &self.types[id].kind;
             if matches!(kind, Kind::Union(_)) {
-                return Err(InvalidSchema::new("a union stands directly within a union").at(index));
+                return Err(InvalidSchema::new("a union cannot directly contain another union").at(index));
             }
             let name = kind.named().map_or_else(|| kind.word().to_owned(), |named| named.name.full());
             if !seen.insert(name.clone()) {
-                return Err(InvalidSchema::new(format!("'{name}' stands twice in a union")).at(index));
+                return Err(InvalidSchema::new(format!("'{name}' appears twice in a union")).at(index));
             }
             ids.push(id);
         }
@@ -100,7 +101,7 @@ impl Parser {
 
     fn object(&mut self, json: &Json, namespace: Option<&str>) -> Result<usize, InvalidSchema> {
         let Some(kind) = json.get("type") else {
-            return Err(InvalidSchema::new("a type written as an object needs the attribute 'type'"));
+            return Err(InvalidSchema::new("a type written as an object requires the attribute 'type'"));
         };
         let Json::String(word) = kind else {
             // {"type": {"type": "int"}} is the inner type.
@@ -144,7 +145,7 @@ impl Parser {
             let at = |error: InvalidSchema| error.at(index).at("fields");
             let field = self.field(json, namespace.as_deref()).map_err(at)?;
             if !names.insert(field.name.clone()) {
-                return Err(at(InvalidSchema::new(format!("the field '{}' stands there twice", field.name))));
+                return Err(at(InvalidSchema::new(format!("the field '{}' is defined twice", field.name))));
             }
             read.push(field);
         }
@@ -164,7 +165,7 @@ impl Parser {
             Some("descending") => Some("descending"),
             Some("ignore") => Some("ignore"),
             Some(other) => {
-                let problem = format!("the order '{other}' is none of ascending, descending, ignore");
+                let problem = format!("the order '{other}' is not one of ascending, descending, ignore");
                 return Err(InvalidSchema::new(problem));
             }
         };
@@ -194,13 +195,15 @@ impl Parser {
         for symbol in &symbols {
             check_name(symbol, "symbol")?;
             if !seen.insert(symbol) {
-                return Err(InvalidSchema::new(format!("the symbol '{symbol}' stands there twice")));
+                return Err(InvalidSchema::new(format!("the symbol '{symbol}' is defined twice")));
             }
         }
         let default = text(json, "default")?;
         own.shift_remove("default");
         if let Some(default) = default.as_ref().filter(|default| !symbols.contains(default)) {
-            return Err(InvalidSchema::new(format!("the default '{default}' is none of the enum's symbols")));
+            return Err(InvalidSchema::new(format!(
+                "the default '{default}' is not one of the enum's symbols"
+            )));
         }
         self.define(Kind::Enum { named, symbols, default }, own)
     }
@@ -217,8 +220,8 @@ impl Parser {
             Some(_) => None,
             None => return Err(missing("fixed", "size")),
         };
-        let size =
-            size.ok_or_else(|| InvalidSchema::new("the size of a fixed type is a whole number from 0 on"))?;
+        let size = size
+            .ok_or_else(|| InvalidSchema::new("the size of a fixed type must be a non-negative integer"))?;
         self.define(Kind::Fixed { named, size }, own)
     }
 
@@ -239,7 +242,9 @@ fn named(json: &Json, enclosing: Option<&str>) -> Result<Named, InvalidSchema> {
     let name = Name::new(&written, own.as_deref().or(enclosing));
     check_name(&name.short, "type")?;
     if name.namespace.is_none() && is_type_word(&name.short) && Kind::primitive(&name.short).is_some() {
-        return Err(InvalidSchema::new(format!("'{written}' is a type of Avro's own and cannot be defined")));
+        return Err(InvalidSchema::new(format!(
+            "'{written}' is a built-in Avro type and cannot be redefined"
+        )));
     }
     let aliases = texts(json, "aliases")?;
     let aliases = aliases.iter().map(|alias| Name::new(alias, name.namespace.as_deref())).collect();
@@ -278,5 +283,5 @@ fn texts(json: &Json, key: &str) -> Result<Vec<String>, InvalidSchema> {
 }
 
 fn missing(what: &str, key: &str) -> InvalidSchema {
-    InvalidSchema::new(format!("the {what} lacks its '{key}'"))
+    InvalidSchema::new(format!("the {what} is missing '{key}'"))
 }

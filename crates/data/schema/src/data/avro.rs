@@ -50,8 +50,8 @@ impl Writer<'_> {
                 Json::Bool(value) => out.push(u8::from(*value)),
                 other => return Err(InvalidData::expected("true or false", other)),
             },
-            Kind::Int => put_avro_long(integer::<i32>(json, "a whole number of 32 bits")?.into(), out),
-            Kind::Long => put_avro_long(integer(json, "a whole number of 64 bits")?, out),
+            Kind::Int => put_avro_long(integer::<i32>(json, "a 32-bit integer")?.into(), out),
+            Kind::Long => put_avro_long(integer(json, "a 64-bit integer")?, out),
             Kind::Float => out.extend_from_slice(&(float(json)? as f32).to_le_bytes()),
             Kind::Double => out.extend_from_slice(&float(json)?.to_le_bytes()),
             Kind::String => put_avro_bytes(text(json)?.as_bytes(), out),
@@ -59,17 +59,14 @@ impl Writer<'_> {
             Kind::Fixed { size, .. } => {
                 let bytes = fixed(bytes(json, ty, form)?, *size, ty, form);
                 if bytes.len() != *size {
-                    return Err(InvalidData::new(format!(
-                        "{size} bytes should be here, not {}",
-                        bytes.len()
-                    )));
+                    return Err(InvalidData::new(format!("expected {size} bytes, not {}", bytes.len())));
                 }
                 out.extend_from_slice(&bytes);
             }
             Kind::Enum { symbols, .. } => {
                 let symbol = text(json)?;
                 let index = symbols.iter().position(|known| known == symbol);
-                let unknown = || InvalidData::new(format!("'{symbol}' is none of {}", symbols.join(", ")));
+                let unknown = || InvalidData::new(format!("'{symbol}' is not one of {}", symbols.join(", ")));
                 put_avro_long(index.ok_or_else(unknown)? as i64, out);
             }
             Kind::Array(items) => {
@@ -164,7 +161,11 @@ impl Writer<'_> {
             out.truncate(start);
         }
         let names: Vec<String> = branches.iter().map(|branch| name(*branch)).collect();
-        Err(InvalidData::new(format!("{} fits none of the union's types {}", json.kind(), names.join(", "))))
+        Err(InvalidData::new(format!(
+            "{} matches none of the union's types {}",
+            json.kind(),
+            names.join(", ")
+        )))
     }
 
     /// In plain JSON, the branch of a value in a union of null and one other type.
@@ -207,8 +208,11 @@ fn bytes(json: &Json, ty: &Type, form: Form) -> Result<Vec<u8>> {
         };
     }
     let byte = |character: char| {
-        let wrong =
-            |_| InvalidData::new(format!("{character:?} is not a byte: characters up to \\u00ff are"));
+        let wrong = |_| {
+            InvalidData::new(format!(
+                "{character:?} is not a byte: only characters up to \\u00ff are allowed"
+            ))
+        };
         u8::try_from(u32::from(character)).map_err(wrong)
     };
     text(json)?.chars().map(byte).collect()
@@ -242,7 +246,7 @@ impl<'a> Reader<'a> {
         let depth = nested(depth)?;
         self.values += 1;
         if self.values > VALUES_MAX {
-            return Err(InvalidData::new(format!("the record holds more than {VALUES_MAX} values")));
+            return Err(InvalidData::new(format!("the record contains more than {VALUES_MAX} values")));
         }
         let (schema, form) = (self.schema, self.form);
         let ty = &schema.types[id];

@@ -24,7 +24,9 @@ impl<'a> AvroReader<'a> {
             return Ok(());
         }
         let left = self.bytes.len();
-        Err(InvalidData::new(format!("{left} bytes are left over: were they written with this schema?")))
+        Err(InvalidData::new(format!(
+            "{left} bytes are left over: the data may have been written with another schema"
+        )))
     }
 
     /// The bytes that are not read yet.
@@ -86,7 +88,7 @@ impl<'a> AvroReader<'a> {
     pub fn index(&mut self, count: usize, what: &str) -> Result<usize> {
         let index = self.long()?;
         let known = usize::try_from(index).ok().filter(|index| *index < count);
-        known.ok_or_else(|| InvalidData::new(format!("{index} is not a number of {what}")))
+        known.ok_or_else(|| InvalidData::new(format!("{index} is not a valid index for {what}")))
     }
 
     /// The number of values in the next block of an array or a map; none after the last block.

@@ -51,11 +51,11 @@ impl InvalidData {
     }
 
     fn expected(what: &str, found: &Json) -> Self {
-        Self::new(format!("{what} should be here, not {}", found.kind()))
+        Self::new(format!("expected {what}, not {}", found.kind()))
     }
 
     fn cut_off() -> Self {
-        Self::new("the bytes end too early: were they written with this schema?")
+        Self::new("the bytes end too early: they may have been written with another schema")
     }
 }
 

@@ -161,7 +161,7 @@ impl<'a> Codec<'a> {
                 }
                 return Ok(());
             }
-            FieldType::Group(_) => return Err(InvalidData::new("groups of proto2 are not supported")),
+            FieldType::Group(_) => return Err(InvalidData::new("proto2 groups are not supported")),
             FieldType::Named(ty) => ty,
         };
         if field.label != Some(Label::Repeated) {
@@ -215,7 +215,7 @@ impl<'a> Codec<'a> {
                 return Ok(());
             }
         };
-        let whole = "a whole number that fits";
+        let whole = "an integer in the type's range";
         let zigzag = |value: i64| (value << 1 ^ value >> 63) as u64;
         let bytes;
         let value = match name {
@@ -293,7 +293,7 @@ impl<'a> Codec<'a> {
         known: &mut Option<Data<'a>>,
     ) -> Result<()> {
         match &field.ty {
-            FieldType::Group(_) => Err(InvalidData::new("groups of proto2 are not supported")),
+            FieldType::Group(_) => Err(InvalidData::new("proto2 groups are not supported")),
             FieldType::Map(key_type, value_type) => {
                 let (mut key, mut value) = (Data::Text("".into()), Data::Null);
                 let mut entry = raw.bytes();

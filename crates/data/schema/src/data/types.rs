@@ -78,9 +78,10 @@ impl<K: PartialEq> Walk<K> {
     }
 
     fn count(&mut self) -> Result<(), InvalidSchema> {
-        self.left = self.left.checked_sub(1).ok_or_else(|| {
-            InvalidSchema::new(format!("the schema has more than {TYPES_MAX} types within it"))
-        })?;
+        self.left = self
+            .left
+            .checked_sub(1)
+            .ok_or_else(|| InvalidSchema::new(format!("the schema contains more than {TYPES_MAX} types")))?;
         Ok(())
     }
 
@@ -113,6 +114,6 @@ impl Schema {
             Self::Json(schema) => json::data_type(schema),
             Self::Protobuf(schema) => protobuf::data_type(schema, message),
         };
-        found?.ok_or_else(|| InvalidSchema::new("the schema does not say what type its data has"))
+        found?.ok_or_else(|| InvalidSchema::new("the schema does not specify the type of its data"))
     }
 }

@@ -19,7 +19,7 @@ pub(super) fn encode(name: &str, json: &Json, form: Form) -> Result<Vec<u8>> {
         return Ok(out);
     }
     let text = || json.as_str().ok_or_else(|| InvalidData::expected("a string", json));
-    let whole = "a whole number that fits";
+    let whole = "an integer in the type's range";
     match name {
         "google.protobuf.Timestamp" => {
             let text = text()?;
@@ -97,7 +97,7 @@ pub(super) fn decode(name: &str, raw: Raw<'_>, form: Form, is_exact: bool) -> Re
 /// Writes a type that is a number in plain JSON: a decimal, milliseconds since 1970 or since midnight, or days since 1970. Returns `false`
 /// for other types.
 fn put_number(name: &str, json: &Json, out: &mut Vec<u8>) -> Result<bool> {
-    let whole = || integer::<i64>(json, "a whole number that fits");
+    let whole = || integer::<i64>(json, "an integer in the type's range");
     let mut fields = |numbers: &[i64]| {
         for (field, number) in (1..).zip(numbers) {
             put(field, Raw::Varint(*number as u64), out);
@@ -147,7 +147,7 @@ fn plain_number(name: &str, values: &IndexMap<u32, Raw<'_>>, is_exact: bool) -> 
         "google.type.Date" => {
             let year = Some(number(1)).filter(|year| (1..=9999).contains(year));
             let day = year.and_then(|year| day_of(year, number(2), number(3).max(1)));
-            day.ok_or_else(|| InvalidData::new("a date lacks its year, month or day"))?.to_string()
+            day.ok_or_else(|| InvalidData::new("a date is missing its year, month or day"))?.to_string()
         }
         "google.type.TimeOfDay" => {
             let [hours, minutes, seconds, nanos] = [1, 2, 3, 4].map(|field| number(field) % (1 << 32));
@@ -163,7 +163,7 @@ fn plain_number(name: &str, values: &IndexMap<u32, Raw<'_>>, is_exact: bool) -> 
 }
 
 fn unsupported(name: &str) -> InvalidData {
-    InvalidData::new(format!("values of the type {name} are not supported at the console"))
+    InvalidData::new(format!("values of the type {name} are not supported by the console tools"))
 }
 
 fn put_time((seconds, nanos): (i64, i32), out: &mut Vec<u8>) {

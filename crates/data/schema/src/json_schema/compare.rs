@@ -124,7 +124,7 @@ impl Comparison<'_> {
         }
         if self.matched(was, is) < was.len().min(is.len()) {
             let problem = format!(
-                "a member of {} in the {writer} schema fits none of {} in the {reader} schema",
+                "a member of {} in the {writer} schema matches none of {} in the {reader} schema",
                 old.word(),
                 new.word()
             );

@@ -72,7 +72,7 @@ pub(crate) fn removed(
         Rest::Open => None,
         Rest::Schema(cover) => {
             let problem = format!(
-                "the {reader} schema lacks this {noun} of the {writer} schema and does not allow it among its others"
+                "the {reader} schema lacks this {noun} of the {writer} schema and does not allow it as an additional one"
             );
             let kind = format!("{what}_REMOVED_NOT_COVERED_BY_PARTIALLY_OPEN_CONTENT_MODEL");
             (!comparison.fits(schema, cover).is_empty()).then(|| Difference::new(kind, problem))
@@ -81,7 +81,7 @@ pub(crate) fn removed(
             let was_never = matches!(comparison.writer.get(schema).kind, Kind::Never);
             let is_allowed = was_never || what == "PROPERTY" && comparison.policy == Policy::Lenient;
             let problem = format!(
-                "the {reader} schema allows only what it lists and lacks this {noun} of the {writer} schema"
+                "the {reader} schema has a closed content model and lacks this {noun} of the {writer} schema"
             );
             (!is_allowed)
                 .then(|| Difference::new(format!("{what}_REMOVED_FROM_CLOSED_CONTENT_MODEL"), problem))
@@ -102,7 +102,8 @@ fn added(
             let is_any = matches!(comparison.reader.get(schema).kind, Kind::Any);
             let is_allowed = is_any || is_optional && comparison.policy == Policy::Lenient;
             let problem = format!(
-                "the {reader} schema has this property, for which the {writer} schema allows any value since it is open"
+                "the {reader} schema has this property, for which the {writer} schema allows any value \
+                 because it has an open content model"
             );
             (!is_allowed).then(|| Difference::new("PROPERTY_ADDED_TO_OPEN_CONTENT_MODEL", problem))
         }

@@ -66,9 +66,7 @@ impl<'a> Documents<'a> {
             let older = || pointer(root, &fragment.replacen("/$defs/", "/definitions/", 1));
             pointer(root, fragment).or_else(older).or_else(anchor)
         };
-        found
-            .map(|json| Target::Place(json, document))
-            .ok_or_else(|| missing("there is nothing at this place"))
+        found.map(|json| Target::Place(json, document)).ok_or_else(|| missing("the target does not exist"))
     }
 
     /// The document with this name, or with this name relative to the referring document.

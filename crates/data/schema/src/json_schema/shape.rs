@@ -202,10 +202,10 @@ impl<'a> Shapes<'a> {
                 trail.push(id);
                 id = target;
                 if trail.len() > 1 && trail.contains(&id) || id == start {
-                    return Err(InvalidSchema::new("a $ref leads in a circle to itself"));
+                    return Err(InvalidSchema::new("circular $ref"));
                 }
                 if trail.len() > 1000 {
-                    return Err(InvalidSchema::new("more than 1000 uses of $ref lead from one to the next"));
+                    return Err(InvalidSchema::new("a chain of $ref exceeds the maximum length of 1000"));
                 }
             }
             for passed in trail {
@@ -275,7 +275,7 @@ impl<'a> Loader<'a> {
             Json::Object(_) => self.combine(id, source)?,
             other => {
                 return Err(InvalidSchema::new(format!(
-                    "a schema is an object or a boolean, not {}",
+                    "a schema must be an object or a boolean, not {}",
                     other.kind()
                 )));
             }
@@ -309,7 +309,7 @@ impl<'a> Loader<'a> {
         {
             if let Some(members) = list(json, key)? {
                 if members.is_empty() {
-                    return Err(InvalidSchema::new(format!("'{key}' needs at least one schema")));
+                    return Err(InvalidSchema::new(format!("'{key}' requires at least one schema")));
                 }
                 kinds.push(Kind::Combined(criterion, self.members(id, key, members)));
             }
@@ -347,7 +347,7 @@ impl<'a> Loader<'a> {
                 let mut members = Vec::new();
                 for name in names {
                     let name =
-                        name.as_str().ok_or_else(|| InvalidSchema::new("'type' must hold names of types"))?;
+                        name.as_str().ok_or_else(|| InvalidSchema::new("'type' must contain type names"))?;
                     let kind = self.kind_of(id, name, json)?;
                     let document = self.origins[id].0;
                     members.push(self.push(kind, json, document, (id, Cow::Borrowed(""))));
@@ -385,7 +385,7 @@ impl<'a> Loader<'a> {
             "array" => Kind::Array(Box::new(self.array(id, json)?)),
             other => {
                 let known = "null, boolean, string, number, integer, object, array";
-                return Err(InvalidSchema::new(format!("the type '{other}' is none of {known}")));
+                return Err(InvalidSchema::new(format!("the type '{other}' is not one of {known}")));
             }
         })
     }
@@ -488,5 +488,5 @@ fn entries<'a>(json: &'a Json, key: &str) -> Result<Vec<(&'a str, &'a Json)>, In
 fn names<'a>(value: &'a Json, key: &str) -> Result<Vec<&'a str>, InvalidSchema> {
     let names = value.as_array().map(|items| items.iter().map(Json::as_str));
     let names: Option<Vec<&str>> = names.and_then(Iterator::collect);
-    names.ok_or_else(|| InvalidSchema::new(format!("'{key}' must be a list of names of properties")))
+    names.ok_or_else(|| InvalidSchema::new(format!("'{key}' must be a list of property names")))
 }

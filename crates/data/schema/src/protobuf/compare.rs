@@ -230,7 +230,7 @@ impl<'a> Comparison<'a> {
             (Kind::Message, Kind::Message) if was.short() != is.short() => {
                 let Sides { reader, writer } = self.sides;
                 let problem = format!(
-                    "the field '{}' holds '{}' in the {reader} schema and '{}' in the {writer} schema",
+                    "the field '{}' has the type '{}' in the {reader} schema and '{}' in the {writer} schema",
                     field.name,
                     is.short(),
                     was.short()

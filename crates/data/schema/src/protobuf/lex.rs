@@ -65,7 +65,7 @@ impl<'a> Lexer<'a> {
             if rest.starts_with("//") {
                 self.at += rest.find('\n').unwrap_or(rest.len());
             } else if let Some(comment) = rest.strip_prefix("/*") {
-                let end = comment.find("*/").ok_or_else(|| self.error("a comment has no end"))?;
+                let end = comment.find("*/").ok_or_else(|| self.error("unterminated comment"))?;
                 self.at += end + 4;
             } else {
                 return Ok(());
@@ -79,7 +79,7 @@ impl<'a> Lexer<'a> {
         loop {
             let rest = &self.text[self.at..];
             let Some(character) = rest.chars().next().filter(|character| *character != '\n') else {
-                return Err(self.error("the string has no end"));
+                return Err(self.error("unterminated string"));
             };
             self.at += character.len_utf8();
             if character == quote {
@@ -95,7 +95,7 @@ impl<'a> Lexer<'a> {
 
     fn escape(&mut self, bytes: &mut Vec<u8>) -> Result<(), InvalidSchema> {
         let rest = &self.text[self.at..];
-        let Some(letter) = rest.chars().next() else { return Err(self.error("the string has no end")) };
+        let Some(letter) = rest.chars().next() else { return Err(self.error("unterminated string")) };
         let digits = |text: &str, radix: u32, max: usize| {
             text.chars().take(max).take_while(|c| c.is_digit(radix)).count()
         };

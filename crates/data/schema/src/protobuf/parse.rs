@@ -92,7 +92,7 @@ impl<'a> Parser<'a> {
                 Ok(())
             }
             other => Err(self.lexer.error(format!(
-                "'{other}' is none of syntax, package, import, option, message, enum, extend, service"
+                "'{other}' is not one of syntax, package, import, option, message, enum, extend, service"
             ))),
         }
     }
@@ -115,12 +115,12 @@ impl<'a> Parser<'a> {
         for (field, _) in message.all_fields() {
             if !numbers.insert(field.number) {
                 let problem =
-                    format!("the number {} stands twice in message '{}'", field.number, message.name);
+                    format!("the field number {} is used twice in message '{}'", field.number, message.name);
                 return Err(self.lexer.error(problem));
             }
             if !names.insert(&field.name) {
                 let problem =
-                    format!("the field '{}' stands twice in message '{}'", field.name, message.name);
+                    format!("the field '{}' is defined twice in message '{}'", field.name, message.name);
                 return Err(self.lexer.error(problem));
             }
         }
@@ -203,8 +203,9 @@ impl<'a> Parser<'a> {
         self.expect('=')?;
         let number = self.integer()?;
         if !(1..=NUMBER_MAX).contains(&number) || (19_000..20_000).contains(&number) {
-            let problem =
-                format!("a field's number is from 1 to {NUMBER_MAX} without 19000 to 19999, not {number}");
+            let problem = format!(
+                "a field number must be from 1 to {NUMBER_MAX}, excluding 19000 to 19999, not {number}"
+            );
             return Err(self.lexer.error(problem));
         }
         Ok(number)
@@ -290,7 +291,7 @@ impl<'a> Parser<'a> {
         let name = self.name("the name of an rpc")?.to_owned();
         let request = self.call_type()?;
         if !self.take_word("returns")? {
-            return Err(self.lexer.error("'returns' should follow the request's type"));
+            return Err(self.lexer.error("expected 'returns' after the request type"));
         }
         let response = self.call_type()?;
         let mut options = Vec::new();
@@ -329,7 +330,7 @@ impl<'a> Parser<'a> {
                 names.push(match self.token {
                     Token::Name(_) => self.name("a reserved name")?.to_owned(),
                     Token::Text(_) => self.text()?,
-                    _ => return Err(self.lexer.error("names or numbers should follow 'reserved'")),
+                    _ => return Err(self.lexer.error("expected names or numbers after 'reserved'")),
                 });
                 if !self.take(',')? {
                     break Range::Names(names);
@@ -413,7 +414,7 @@ impl<'a> Parser<'a> {
                 let text = String::from_utf8(self.string()?);
                 return Ok(text.map_or_else(|error| Value::Bytes(error.into_bytes()), Value::Text));
             }
-            _ => return Err(self.lexer.error("a value should be here")),
+            _ => return Err(self.lexer.error("expected a value")),
         };
         self.advance()?;
         Ok(value)
@@ -455,7 +456,7 @@ impl<'a> Parser<'a> {
 
     fn name(&mut self, what: &str) -> Result<&'a str> {
         let Token::Name(name) = self.token else {
-            return Err(self.lexer.error(format!("{what} should be here")));
+            return Err(self.lexer.error(format!("expected {what}")));
         };
         self.advance()?;
         Ok(name)
@@ -470,7 +471,7 @@ impl<'a> Parser<'a> {
     fn string(&mut self) -> Result<Vec<u8>> {
         let mut all = Vec::new();
         if !matches!(self.token, Token::Text(_)) {
-            return Err(self.lexer.error("a string in quotes should be here"));
+            return Err(self.lexer.error("expected a string in quotes"));
         }
         while let Token::Text(bytes) = &self.token {
             all.extend_from_slice(bytes);
@@ -481,7 +482,7 @@ impl<'a> Parser<'a> {
 
     fn integer(&mut self) -> Result<i32> {
         let is_negative = self.take('-')?;
-        let Token::Number(text) = self.token else { return Err(self.lexer.error("a number should be here")) };
+        let Token::Number(text) = self.token else { return Err(self.lexer.error("expected a number")) };
         let value = match text.strip_prefix("0x").or_else(|| text.strip_prefix("0X")) {
             Some(digits) => i64::from_str_radix(digits, 16),
             None if text.len() > 1 && text.starts_with('0') => i64::from_str_radix(text, 8),
@@ -489,8 +490,7 @@ impl<'a> Parser<'a> {
         };
         let value = value.ok().map(|value| if is_negative { -value } else { value });
         let value = value.and_then(|value| i32::try_from(value).ok());
-        let value =
-            value.ok_or_else(|| self.lexer.error(format!("'{text}' is not a whole number of 32 bits")))?;
+        let value = value.ok_or_else(|| self.lexer.error(format!("'{text}' is not a 32-bit integer")))?;
         self.advance()?;
         Ok(value)
     }
@@ -512,6 +512,6 @@ impl<'a> Parser<'a> {
     }
 
     fn expect(&mut self, symbol: char) -> Result<()> {
-        if self.take(symbol)? { Ok(()) } else { Err(self.lexer.error(format!("'{symbol}' should be here"))) }
+        if self.take(symbol)? { Ok(()) } else { Err(self.lexer.error(format!("expected '{symbol}'"))) }
     }
 }

@@ -235,7 +235,7 @@ fn unknown(schema: &Protobuf, name: &str, user: &str) -> InvalidSchema {
     let missing: Vec<&str> = imports.filter(|path| !is_there(path)).collect();
     let hint = match &missing[..] {
         [] => String::new(),
-        missing => format!("; no reference of the schema brings the import '{}'", missing.join("', '")),
+        missing => format!("; no reference of the schema provides the import '{}'", missing.join("', '")),
     };
     InvalidSchema::new(format!("the type '{name}' of {user} is neither declared nor imported{hint}"))
 }

@@ -296,7 +296,7 @@ impl<'a> Survey<'a> {
 
     pub(super) fn decide(&self, file: &Conventions, notes: &mut Vec<String>) -> Result<Reading, ReadError> {
         let (name, column) = (shown(self.name), argument(self.name));
-        let to_null = |cell: &Example| format!("--null={} makes it null", argument(&cell.text));
+        let to_null = |cell: &Example| format!("use --null={} to treat it as null", argument(&cell.text));
         if let Some(cell) = &self.error {
             return Err(
                 self.refuse(cell, &format!("is a spreadsheet error; correct the cell, or {}", to_null(cell)))
@@ -305,8 +305,8 @@ impl<'a> Survey<'a> {
         // A column of ids may have some with leading zeros, and others that are cut.
         if let Some(cell) = self.cut.as_ref().filter(|_| self.main_sort().is_some() || self.has_literal) {
             let why = format!(
-                "is a long number whose last digits a spreadsheet has dropped; enter such numbers there as text, or take them \
-                 as they are with --number {column}"
+                "is a long number whose last digits were dropped by a spreadsheet; store such numbers as \
+                 text in the spreadsheet, or accept them as they are with --number {column}"
             );
             return Err(self.refuse(cell, &why));
         }
@@ -319,7 +319,7 @@ impl<'a> Survey<'a> {
             others.filter_map(|other| self.sorts[other as usize].1.as_ref()).min_by_key(|cell| cell.line)
         {
             let why = format!(
-                "is among {}; {}, --text {column} keeps the column as text",
+                "is in a column of {}; {}, or --text {column} to keep the column as text",
                 sort.plural(),
                 to_null(cell)
             );
@@ -335,7 +335,7 @@ impl<'a> Survey<'a> {
                 let order = self.choose(&ORDERS, &self.orders, self.options.date_order, file.order)?;
                 if let Some(cell) = &self.short_year {
                     notes.push(format!(
-                        "years in {name}, as in {}, are taken as 1930 to 2029",
+                        "two-digit years in {name}, as in {}, are read as 1930 to 2029",
                         shown(&cell.text)
                     ));
                 }
@@ -351,21 +351,27 @@ impl<'a> Survey<'a> {
         let is_common = |sort: &Sort| *sort != Sort::Text && self.sorts[*sort as usize].0 * 10 >= *texts;
         let sort = Sort::ALL.into_iter().find(is_common)?.plural();
         let (name, text, line) = (shown(self.name), shown(&first.text), first.line);
-        Some(format!("the {sort} in {name} stay text, since it has many texts such as {text} in line {line}"))
+        Some(format!(
+            "the {sort} in {name} are kept as text, because the column has many text values such as \
+             {text} in line {line}"
+        ))
     }
 
     fn note_of_numbers_as_text(&self) -> Option<String> {
         let is_of_numbers = !self.has_real_number && self.sorts[Sort::Text as usize].0 == 0;
         let first = self.sorts[Sort::Number as usize].1.as_ref().filter(|_| is_of_numbers)?;
         let (name, text, column) = (shown(self.name), shown(&first.text), argument(self.name));
-        Some(format!("{name} stays text, as the file stores {text}; --number {column} makes numbers of it"))
+        Some(format!(
+            "{name} is kept as text, because the file stores {text} as text; use --number {column} to \
+             convert it to numbers"
+        ))
     }
 
     fn decimal_mark(&self, file: &Conventions, notes: &mut Vec<String>) -> Result<DecimalMark, ReadError> {
         let (name, column) = (shown(self.name), argument(self.name));
         if let Some(cell) = &self.other_currency {
             let why = format!(
-                "has another currency than the cells above; --text {column} keeps the column as text"
+                "has a different currency from the cells above; use --text {column} to keep the column as text"
             );
             return Err(self.refuse(cell, &why));
         }
@@ -378,7 +384,8 @@ impl<'a> Survey<'a> {
         if let Some(cell) = assumed {
             let value = shown(&cell.text);
             notes.push(format!(
-                "{value} in {name} is read with a decimal point; --decimal-mark comma reads thousands"
+                "{value} in {name} is read with a decimal point; use --decimal-mark comma if the point is \
+                 a thousands separator"
             ));
         }
         self.choose(&MARKS, &self.marks, self.options.decimal_mark, assumed.map(|_| 0).or(file.mark))
@@ -398,13 +405,13 @@ impl<'a> Survey<'a> {
             (Some(given), only, _) => {
                 let side = usize::from(given != readings[0].0);
                 if let Some(cell) = &only[1 - side] {
-                    return Err(self.refuse(cell, &format!("does not fit {option} {}", readings[side].1)));
+                    return Err(self.refuse(cell, &format!("does not match {option} {}", readings[side].1)));
                 }
                 side
             }
             (None, [Some(one), Some(other)], _) => {
                 let why = format!(
-                    "has {first}, but {} in line {} has {second}; write them alike, or keep the column as text with --text {}",
+                    "has {first}, but {} in line {} has {second}; use one format, or keep the column as text with --text {}",
                     shown(&other.text),
                     other.line,
                     argument(self.name)
@@ -413,7 +420,7 @@ impl<'a> Survey<'a> {
             }
             (None, [None, Some(_)], _) => 1,
             (None, [None, None], Some(cell)) => of_file.ok_or_else(|| {
-                let why = format!("may have {first} or {second}; say which with {option} {first_value} or {option} {second_value}");
+                let why = format!("may have {first} or {second}; specify which with {option} {first_value} or {option} {second_value}");
                 self.refuse(cell, &why)
             })?,
             (None, ..) => 0,

@@ -84,7 +84,7 @@ impl Delimited {
         match scores[..] {
             _ if is_tsv && scores.iter().any(|(_, delimiter)| *delimiter == b'\t') => Ok(b'\t'),
             [(best, one), (next, other), ..] if best == next => Err(ReadError::Refused(format!(
-                "both {:?} and {:?} split the rows evenly; name one with --delimiter",
+                "both {:?} and {:?} could be the delimiter; specify one with --delimiter",
                 char::from(one),
                 char::from(other)
             ))),
@@ -123,7 +123,7 @@ impl Delimited {
             loop {
                 self.read_field(&mut text, &mut field, &mut row)?;
                 if row.bytes() > ROW_BYTES_MAX {
-                    return Err(Place::Line(row.line).refuse("the row has more than 16 MiB"));
+                    return Err(Place::Line(row.line).refuse("the row exceeds the maximum of 16 MiB"));
                 }
                 if !text.skip(self.delimiter)? {
                     break;
@@ -152,7 +152,7 @@ impl Delimited {
         let start = Place::Line(text.line);
         loop {
             if text.take_until(field, |byte| byte == b'"')?.is_none() {
-                return Err(start.refuse("a quote opens a field, and none closes it"));
+                return Err(start.refuse("a quoted field has no closing quote"));
             }
             text.skip(b'"')?;
             if !text.skip(b'"')? {
@@ -163,7 +163,7 @@ impl Delimited {
         while self.delimiter != b' ' && text.skip(b' ')? {}
         if !text.peek()?.is_none_or(is_end) {
             return Err(start.refuse(
-                "a field continues after its closing quote; a quote within quotes is written twice",
+                "a field continues after its closing quote; a quote inside a quoted field must be doubled",
             ));
         }
         push(row, field, if needs_quotes(field, self.delimiter) { Kind::Plain } else { self.quoted });

@@ -190,7 +190,7 @@ impl Grid {
         })?;
         if let Some((line, label)) = total.filter(|_| options.last_line.is_none()) {
             return Err(place(line).refuse(format!(
-                "{label} seems to sum up the rows above it; --last-line {} leaves it out, --last-line {line} sends it",
+                "{label} looks like a totals row; use --last-line {} to skip it, or --last-line {line} to include it",
                 line - 1
             )));
         }
@@ -246,7 +246,7 @@ fn refuse_unknown_columns(header: &Header, options: &ReadOptions) -> Result<(), 
 fn check_width(row: &Row, header: &Header, has_delimiters: bool) -> Result<(), String> {
     if has_delimiters && row.len() < header.names.len() {
         return Err(format!(
-            "the row has {} of {} fields; complete it, or end before it with --last-line {}",
+            "the row has {} of {} fields; complete it, or stop before it with --last-line {}",
             row.len(),
             header.names.len(),
             row.line - 1
@@ -258,7 +258,7 @@ fn check_width(row: &Row, header: &Header, has_delimiters: bool) -> Result<(), S
     };
     let quotes = if has_delimiters { "put quotes around a field that contains the delimiter, " } else { "" };
     Err(format!(
-        "{} is in column {}, which has no name; {quotes}name the column, or name the header with --header-line",
+        "{} is in column {}, which has no name; {quotes}give the column a name, or specify the header line with --header-line",
         shown(row.cell(index).0),
         index + 1
     ))

@@ -25,17 +25,17 @@ impl Header {
             return Self { line: options.header_line.unwrap_or(0), names }.with_distinct_names(place);
         }
         let Some(first) = sample.first() else {
-            return Err(ReadError::Refused("the file has no row with the names of columns".to_owned()));
+            return Err(ReadError::Refused("the file has no header row with column names".to_owned()));
         };
         let row = match options.header_line {
             Some(line) if line == first.line => first,
-            Some(line) => return Err(place(line).refuse("--header-line names it, but it is empty")),
+            Some(line) => return Err(place(line).refuse("the line given by --header-line is empty")),
             None => likely_header(sample).unwrap_or(first),
         };
         if let Some(value) = row.first_value().filter(|_| options.header_line.is_none()) {
             return Err(place(row.line).refuse(format!(
-                "{} does not look like the name of a column; name the line that has the names, as with --header-line {}, or \
-                 give names with --columns a,b,c",
+                "{} does not look like a column name; specify the header line, such as --header-line {}, \
+                 or the names with --columns a,b,c",
                 shown(value),
                 row.line
             )));
@@ -43,7 +43,8 @@ impl Header {
         if row.line > first.line {
             let title = first.cells().map(|(text, _)| text).find(|text| !text.is_empty()).unwrap_or_default();
             notes.push(format!(
-                "the header is line {}; what is above it, from {} on, is left out; --header-line names another",
+                "using line {} as the header and skipping the lines above it, starting with {}; use \
+                 --header-line to choose another line",
                 row.line,
                 shown(title)
             ));

@@ -18,16 +18,16 @@ pub(super) fn read(mut text: Text, each: &mut dyn FnMut(Place, Json) -> Flow) ->
                 is_in_list = !text.skip(b']')?;
                 continue;
             }
-            None if is_in_list => return Err(place.refuse("the file ends before its list does")),
+            None if is_in_list => return Err(place.refuse("the file ends before the JSON array is closed")),
             None => return Ok(()),
             Some(_) => return Err(place.refuse("a row must be an object, such as {\"id\": 7}")),
         }
         object.clear();
         if !take_object(&mut text, &mut object)? {
-            return Err(place.refuse("the object that starts here does not end, or has more than 16 MiB"));
+            return Err(place.refuse("the object that starts here does not end, or exceeds 16 MiB"));
         }
         let value = Json::parse(&object, Comments::Refused).map_err(|error| {
-            place.refuse(format!("the object that starts here is not JSON, in its {error}"))
+            place.refuse(format!("the object that starts here is not valid JSON, at its {error}"))
         })?;
         if each(place, value)?.is_break() {
             return Ok(());

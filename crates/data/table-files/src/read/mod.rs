@@ -185,7 +185,7 @@ impl TableFile {
         (self.records, self.oldest_time) = (records, oldest);
         match &self.options.key {
             Some(key) if keys == 0 && records > 0 => {
-                Err(ReadError::Refused(format!("no row has a value in \"{key}\", which --key names")))
+                Err(ReadError::Refused(format!("no row has a value in \"{key}\", the column given by --key")))
             }
             _ => Ok(()),
         }
@@ -199,7 +199,7 @@ impl TableFile {
     pub fn read(&mut self, mut each: impl FnMut(Record) -> ControlFlow<()>) -> Result<(), ReadError> {
         if version(&self.path)? != self.version {
             return Err(ReadError::Refused(
-                "the file is still being written; try again when it is whole".to_owned(),
+                "the file is still being written; try again when it is complete".to_owned(),
             ));
         }
         let (options, progress) = (&self.options, &self.progress);
@@ -235,7 +235,9 @@ impl Source {
         let cells = match (start.as_slice(), extension.as_str()) {
             ([], _) => return refused("the file is empty"),
             (_, "numbers") => {
-                return refused("this is Numbers' own format; export the table to Excel or CSV");
+                return refused(
+                    "the Apple Numbers format is not supported; export the table to Excel or CSV",
+                );
             }
             ([b'P', b'A', b'R', b'1', ..=0x1f, ..], _) | (_, "parquet") => {
                 return refuse_grid_options(options).map(|()| Self::Parquet);
@@ -271,7 +273,7 @@ fn refuse_grid_options(options: &ReadOptions) -> Result<(), ReadError> {
         ("--last-line", options.last_line.is_some()),
     ];
     match given.into_iter().find(|(_, is_given)| *is_given) {
-        Some((name, _)) => Err(ReadError::Refused(format!("{name} is only for CSV and workbooks"))),
+        Some((name, _)) => Err(ReadError::Refused(format!("{name} applies only to CSV and workbooks"))),
         None => Ok(()),
     }
 }
@@ -280,8 +282,8 @@ fn record(place: Place, object: &Json, options: &ReadOptions) -> Result<Record, 
     let field = |name: &str| object.get(name).filter(|value| **value != Json::Null);
     let key = options.key.as_deref().and_then(field).map(|key| text_of(key).into_owned());
     let time = options.time.as_deref().map(|name| {
-        let value =
-            field(name).ok_or_else(|| place.refuse(format!("no value in \"{name}\", which --time names")))?;
+        let value = field(name)
+            .ok_or_else(|| place.refuse(format!("no value in \"{name}\", the column given by --time")))?;
         let time = times::moment(value, options.time_zone.as_ref());
         time.map_err(|why| place.refuse(format!("{value} in \"{name}\" {why}")))
     });
@@ -290,7 +292,8 @@ fn record(place: Place, object: &Json, options: &ReadOptions) -> Result<Record, 
     let bytes = value.len() + key.as_ref().map_or(0, String::len);
     if let Some(max) = options.record_bytes_max.filter(|max| bytes > *max) {
         return Err(place.refuse(format!(
-            "the record has {bytes} bytes, and the producer accepts {max}; raise max.request.size with --command-config"
+            "the record has {bytes} bytes, but the producer accepts at most {max}; raise max.request.size \
+             with --command-config"
         )));
     }
     Ok(Record { key, value, time: time.transpose()? })

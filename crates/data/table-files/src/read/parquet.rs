@@ -52,7 +52,7 @@ fn refuse_unsupported(file: &SerializedFileReader<File>) -> Result<(), ReadError
                 "is compressed with Brotli or LZO; write the file with Snappy, gzip, LZ4 or zstd"
             }
             _ if column.column_descr().converted_type() == ConvertedType::INTERVAL => {
-                "has intervals, which JSON lacks; cast them to text or numbers"
+                "has intervals, which JSON cannot represent; cast them to text or numbers"
             }
             _ => continue,
         };
@@ -164,7 +164,9 @@ fn time_of_day(since_midnight: SignedDuration) -> Option<Cell<'static>> {
 fn float(text: String, options: &ReadOptions) -> Result<Json, String> {
     match text.as_str() {
         "NaN" | "inf" | "-inf" if options.nulls.contains(&text) => Ok(Json::Null),
-        "NaN" | "inf" | "-inf" => Err(format!("JSON has no {text}; --null={text} makes it null")),
+        "NaN" | "inf" | "-inf" => {
+            Err(format!("JSON cannot represent {text}; use --null={text} to treat it as null"))
+        }
         _ => Ok(Json::Number(text)),
     }
 }

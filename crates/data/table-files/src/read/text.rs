@@ -28,7 +28,8 @@ impl TextFile {
         if let Some(label) = &options.encoding {
             let unknown = || {
                 ReadError::Refused(format!(
-                    "--encoding {label} is not known; utf-8, utf-16, windows-1252, macintosh and shift_jis are some that are"
+                    "--encoding {label} is not known; supported encodings include utf-8, utf-16, \
+                     windows-1252, macintosh and shift_jis"
                 ))
             };
             return Encoding::for_label_no_replacement(label.as_bytes()).map(file).ok_or_else(unknown);
@@ -70,8 +71,8 @@ impl TextFile {
                     let (word, at) = (shown(word), word.as_ptr() as usize - piece.as_ptr() as usize);
                     text.advance(at);
                     return Err(Place::Line(text.line).refuse(format!(
-                        "the file is not UTF-8, and as Windows-1252 it has {word}; name its encoding, such as --encoding \
-                         macintosh, windows-1250 or windows-1252"
+                        "the file is not UTF-8, and reading it as Windows-1252 gives {word}; specify its \
+                         encoding, such as --encoding macintosh, windows-1250 or windows-1252"
                     )));
                 }
                 example.get_or_insert_with(|| shown(word));
@@ -79,7 +80,7 @@ impl TextFile {
             text.advance(piece.len());
         }
         let example = example.unwrap_or_default();
-        Ok(format!("read as Windows-1252, which gives {example}; --encoding names another encoding"))
+        Ok(format!("read as Windows-1252, which gives {example}; use --encoding to specify another encoding"))
     }
 
     pub(super) fn open(&self, progress: &Progress) -> io::Result<Text> {
@@ -170,7 +171,8 @@ impl Text {
         if self.is_malformed {
             let encoding = self.decoder.encoding().name();
             return Err(Place::Line(self.line).refuse(format!(
-                "a byte is not {encoding}, unlike the text before it; save the file in one encoding, or name it with --encoding"
+                "a byte is not valid {encoding}, unlike the text before it; save the file in one \
+                 encoding, or specify the encoding with --encoding"
             )));
         }
         Ok(None)

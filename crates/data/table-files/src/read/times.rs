@@ -38,13 +38,15 @@ fn of_local(text: &str, zone: Option<&TimeZone>) -> Result<Timestamp, &'static s
     let date = DateText::parse(text.trim()).ok_or("is not a time such as 2026-11-21T10:00:00Z")?;
     let local = match (date.read(DateOrder::DayFirst), date.read(DateOrder::MonthFirst)) {
         (Some(one), Some(other)) if one == other => one,
-        _ => return Err("is a text with an unclear order of day and month; write it as 2026-11-21"),
+        _ => return Err("has an ambiguous order of day and month; write it as 2026-11-21"),
     };
-    let zone = zone.ok_or("names no time zone; add one, such as --time-zone Europe/Berlin, UTC or local")?;
+    let zone =
+        zone.ok_or("has no time zone; specify one, such as --time-zone Europe/Berlin, UTC or local")?;
     let time = zone.to_ambiguous_timestamp(local);
     // A day starts even where the clocks skip midnight.
     let time = if date.time.is_some() { time.unambiguous() } else { time.compatible() };
     time.map_err(|_| {
-        "comes twice or never in this time zone, since the clocks change; add its offset, or use one such as --time-zone +01:00"
+        "is ambiguous or does not exist in this time zone because of a clock change; add its UTC offset, \
+         or use a fixed offset such as --time-zone +01:00"
     })
 }

@@ -56,7 +56,7 @@ impl Sheet {
     pub(super) fn check(&mut self, options: &ReadOptions, notes: &mut Vec<String>) -> Result<(), ReadError> {
         let Sheets::Xlsx(workbook) = &mut self.workbook else {
             notes.push(
-                "formats of numbers, such as 00000 for leading zeros, are read only from .xlsx and CSV"
+                "number formats, such as 00000 for leading zeros, are read only from .xlsx and CSV"
                     .to_owned(),
             );
             return Ok(());

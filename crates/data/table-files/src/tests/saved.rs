@@ -27,8 +27,8 @@ fn libreoffice_gives_the_same_records_in_all_formats() {
         {"id":1,"name":"Müller","zip":"01067","card":"01234567890123456789","price":1234.5,"share":0.15,"day":"2026-03-14","at":"2026-03-14T09:30:00","paid":true,"note":"two\nlines"}
         {"id":2,"name":"Smith, \"J\"","zip":"10115","card":"12345678901234567890","price":-7.25,"share":0.075,"day":"2026-11-02","at":"2026-11-02T21:05:10","paid":false,"note":null}
         {"id":3,"name":"Zoë; Ann","zip":"80331","card":"98765432109876543210","price":1000000,"share":1,"day":"2026-01-31","at":"2026-01-31T00:00:00","paid":true,"note":"50 €"}
-        the header is line 3; what is above it, from "Orders of the shop" on, is left out; --header-line names another
-        the numbers in "note" stay text, since it has many texts such as "two\nlines" in line 4"#]].assert_eq(&(values(&records) + &notes.join("\n")));
+        using line 3 as the header and skipping the lines above it, starting with "Orders of the shop"; use --header-line to choose another line
+        the numbers in "note" are kept as text, because the column has many text values such as "two\nlines" in line 4"#]].assert_eq(&(values(&records) + &notes.join("\n")));
     let objects = |name: &str, options: ReadOptions| {
         let (records, _) = read(&fixture(name), options).unwrap();
         let objects =
@@ -64,8 +64,8 @@ fn workbook_names_its_sheets_errors_and_cut_numbers() {
     };
     expect![[r##"
         the workbook has several sheets; choose with --sheet Errors or --sheet 'Long ids'
-        row 3: "#DIV/0!" in "b" is a spreadsheet error; correct the cell, or --null='#DIV/0!' makes it null
-        row 2: "1.23456789012346E+19" in "id" is a long number whose last digits a spreadsheet has dropped; enter such numbers there as text, or take them as they are with --number id
+        row 3: "#DIV/0!" in "b" is a spreadsheet error; correct the cell, or use --null='#DIV/0!' to treat it as null
+        row 2: "1.23456789012346E+19" in "id" is a long number whose last digits were dropped by a spreadsheet; store such numbers as text in the spreadsheet, or accept them as they are with --number id
     "##]].assert_eq(&[None, Some("Errors"), Some("Long ids")].map(error).concat());
 }
 

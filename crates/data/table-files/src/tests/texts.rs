@@ -107,22 +107,22 @@ fn ambiguous_and_broken_rows_are_refused_by_line() {
             "",
         ],
         expect![[r##"
-            line 3: "1.234" in "b" may have a decimal point or a decimal comma; say which with --decimal-mark point or --decimal-mark comma
-            line 2: "1.234" in "b" may have a decimal point or a decimal comma; say which with --decimal-mark point or --decimal-mark comma
-            line 3: "1.5" in "a" has a decimal point, but "1,5" in line 2 has a decimal comma; write them alike, or keep the column as text with --text a
-            line 4: "01/02/2026" in "b" may have the day first or the month first; say which with --date-order dmy or --date-order mdy
-            line 4: "n/a" in "a" is among numbers; --null='n/a' makes it null, --text a keeps the column as text
-            line 2: "#DIV/0!" in "b" is a spreadsheet error; correct the cell, or --null='#DIV/0!' makes it null
-            line 2: "1,23457E+15" in "id" is a long number whose last digits a spreadsheet has dropped; enter such numbers there as text, or take them as they are with --number id
-            line 3: "€2" in "a" has another currency than the cells above; --text a keeps the column as text
-            line 3: "Total" seems to sum up the rows above it; --last-line 2 leaves it out, --last-line 3 sends it
-            line 4: the row has 1 of 2 fields; complete it, or end before it with --last-line 3
-            line 4: "7" is in column 3, which has no name; put quotes around a field that contains the delimiter, name the column, or name the header with --header-line
-            line 2: a quote opens a field, and none closes it
-            line 3: a field continues after its closing quote; a quote within quotes is written twice
+            line 3: "1.234" in "b" may have a decimal point or a decimal comma; specify which with --decimal-mark point or --decimal-mark comma
+            line 2: "1.234" in "b" may have a decimal point or a decimal comma; specify which with --decimal-mark point or --decimal-mark comma
+            line 3: "1.5" in "a" has a decimal point, but "1,5" in line 2 has a decimal comma; use one format, or keep the column as text with --text a
+            line 4: "01/02/2026" in "b" may have the day first or the month first; specify which with --date-order dmy or --date-order mdy
+            line 4: "n/a" in "a" is in a column of numbers; use --null='n/a' to treat it as null, or --text a to keep the column as text
+            line 2: "#DIV/0!" in "b" is a spreadsheet error; correct the cell, or use --null='#DIV/0!' to treat it as null
+            line 2: "1,23457E+15" in "id" is a long number whose last digits were dropped by a spreadsheet; store such numbers as text in the spreadsheet, or accept them as they are with --number id
+            line 3: "€2" in "a" has a different currency from the cells above; use --text a to keep the column as text
+            line 3: "Total" looks like a totals row; use --last-line 2 to skip it, or --last-line 3 to include it
+            line 4: the row has 1 of 2 fields; complete it, or stop before it with --last-line 3
+            line 4: "7" is in column 3, which has no name; put quotes around a field that contains the delimiter, give the column a name, or specify the header line with --header-line
+            line 2: a quoted field has no closing quote
+            line 3: a field continues after its closing quote; a quote inside a quoted field must be doubled
             line 1: two columns are called "a"; rename one, or give all names with --header-line 1 --columns a,b,c
-            line 1: "1" does not look like the name of a column; name the line that has the names, as with --header-line 1, or give names with --columns a,b,c
-            both ',' and ';' split the rows evenly; name one with --delimiter
+            line 1: "1" does not look like a column name; specify the header line, such as --header-line 1, or the names with --columns a,b,c
+            both ',' and ';' could be the delimiter; specify one with --delimiter
             the file is empty
         "##]],
     );
@@ -133,11 +133,11 @@ fn assumptions_are_named() {
     let file = b"Shop\n\na,b,c,d\n1.234,n/a,14 Mar 26,\xa35\n2,n/a,,\xa36\n3,7,,\n";
     let (_, notes) = read_bytes("t.csv", file, ReadOptions::default()).unwrap();
     expect![[r#"
-        read as Windows-1252, which gives "£"; --encoding names another encoding
-        the header is line 3; what is above it, from "Shop" on, is left out; --header-line names another
-        "1.234" in "a" is read with a decimal point; --decimal-mark comma reads thousands
-        the numbers in "b" stay text, since it has many texts such as "n/a" in line 4
-        years in "c", as in "14 Mar 26", are taken as 1930 to 2029
+        read as Windows-1252, which gives "£"; use --encoding to specify another encoding
+        using line 3 as the header and skipping the lines above it, starting with "Shop"; use --header-line to choose another line
+        "1.234" in "a" is read with a decimal point; use --decimal-mark comma if the point is a thousands separator
+        the numbers in "b" are kept as text, because the column has many text values such as "n/a" in line 4
+        two-digit years in "c", as in "14 Mar 26", are read as 1930 to 2029
         the numbers in "d" lose their £; --text d keeps it
     "#]]
     .assert_eq(&(notes.join("\n") + "\n"));
@@ -151,7 +151,12 @@ fn numbers_stored_as_text_stay_text_only_if_all_are() {
         values(&records),
         "{\"id\":\"1\",\"price\":2.5,\"day\":\"2026-03-14\"}\n{\"id\":\"2\",\"price\":-7.25,\"day\":null}\n"
     );
-    assert_eq!(notes, ["\"id\" stays text, as the file stores \"1\"; --number id makes numbers of it"]);
+    assert_eq!(
+        notes,
+        [
+            "\"id\" is kept as text, because the file stores \"1\" as text; use --number id to convert it to numbers"
+        ]
+    );
 }
 
 #[test]
@@ -187,9 +192,9 @@ fn other_code_pages_need_their_name() {
         ReadOptions { encoding: Some("macintosh".to_owned()), ..ReadOptions::default() },
     );
     expect![[r#"
-        line 3: the file is not UTF-8, and as Windows-1252 it has "MŸller"; name its encoding, such as --encoding macintosh, windows-1250 or windows-1252
-        line 2: the file is not UTF-8, and as Windows-1252 it has "Èâàíîâ"; name its encoding, such as --encoding macintosh, windows-1250 or windows-1252
-        line 3: a byte is not UTF-8, unlike the text before it; save the file in one encoding, or name it with --encoding
+        line 3: the file is not UTF-8, and reading it as Windows-1252 gives "MŸller"; specify its encoding, such as --encoding macintosh, windows-1250 or windows-1252
+        line 2: the file is not UTF-8, and reading it as Windows-1252 gives "Èâàíîâ"; specify its encoding, such as --encoding macintosh, windows-1250 or windows-1252
+        line 3: a byte is not valid UTF-8, unlike the text before it; save the file in one encoding, or specify the encoding with --encoding
         {"name":"Ann"}
         {"name":"Müller"}
     "#]].assert_eq(&outcomes);
@@ -218,9 +223,9 @@ fn json_lists_and_lines() {
         {"a":12345678901234567890}
         {"a":1}
         {"b":{"c":[]}}
-        line 2: the object that starts here does not end, or has more than 16 MiB
-        line 2: the object that starts here is not JSON, in its line 1, column 2: a key in quotes should be here
-        line 2: the file ends before its list does
+        line 2: the object that starts here does not end, or exceeds 16 MiB
+        line 2: the object that starts here is not valid JSON, at its line 1, column 2: expected a key in quotes
+        line 2: the file ends before the JSON array is closed
         line 1: a row must be an object, such as {"id": 7}
     "#]]
         .assert_eq(&files.map(|file| outcome("t.json", file.as_bytes(), ReadOptions::default())).concat());
@@ -256,10 +261,10 @@ fn keys_and_times() {
         Some("007") Some(2026-07-14T07:30:00Z)
         Some("007") Some(2026-07-14T07:30:00Z)
         Some("007") Some(2026-07-14T07:30:00Z)
-        line 2: "2026-07-14T09:30:00" in "at" names no time zone; add one, such as --time-zone Europe/Berlin, UTC or local
-        line 2: "2026-10-25T02:30:00" in "at" comes twice or never in this time zone, since the clocks change; add its offset, or use one such as --time-zone +01:00
+        line 2: "2026-07-14T09:30:00" in "at" has no time zone; specify one, such as --time-zone Europe/Berlin, UTC or local
+        line 2: "2026-10-25T02:30:00" in "at" is ambiguous or does not exist in this time zone because of a clock change; add its UTC offset, or use a fixed offset such as --time-zone +01:00
         line 2: 46217 in "at" is not a time in seconds or milliseconds since 1970
-        line 2: no value in "at", which --time names
+        line 2: no value in "at", the column given by --time
     "#]].assert_eq(&cases.map(|(time, zone)| read(time, zone)).concat());
 }
 

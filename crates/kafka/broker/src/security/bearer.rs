@@ -173,7 +173,7 @@ mod tests {
             "{KEYS_URL}={url}\nsasl.oauthbearer.expected.audience=kafka\nsasl.oauthbearer.clock.skew.seconds=0\n"
         );
         let refused = tokens(&keys).err().unwrap();
-        assert!(refused.contains("allowed.urls does not name the URL"), "{refused}");
+        assert!(refused.contains("allowed.urls does not list the URL"), "{refused}");
         let tokens = tokens(&format!("{keys}{ALLOWED_URLS}={url}\n")).unwrap();
         let claims = r#"{"sub":"ann","iat":5,"exp":11,"aud":"kafka"}"#;
         assert_eq!(user(&tokens, provider.token(claims)).as_deref(), Some("ann"));

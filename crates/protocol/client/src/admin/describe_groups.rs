@@ -168,7 +168,7 @@ impl Admin {
         if !group.protocol_type.is_empty() && &*group.protocol_type != "consumer" {
             let (id, kind) = (&group.group_id, &group.protocol_type);
             return Err(ClientError::Invalid(format!(
-                "group {id} is not a group of consumers, but of {kind}"
+                "group {id} is not a consumer group; its type is {kind}"
             )));
         }
         Ok(GroupDescription {

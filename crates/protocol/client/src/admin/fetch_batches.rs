@@ -78,7 +78,8 @@ impl Fetching<'_> {
         let (batches, Self { partition, offset }) = (data.records.unwrap_or_default(), self);
         if batches.is_empty() && offset.0 < data.high_watermark {
             let message = format!(
-                "the leader of {partition} sends no records at offset {offset}; if they are in tiered storage, see ottla disk"
+                "the leader of {partition} returned no records at offset {offset}; if they are in tiered \
+                 storage, see ottla disk"
             );
             return Err(ApiError { code: ErrorCode::ReplicaNotAvailable, message: Some(message) });
         }

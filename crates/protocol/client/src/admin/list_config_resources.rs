@@ -37,7 +37,7 @@ impl Admin {
             )
             .await;
         let response = response.map_err(|error| match is_unsupported(&error) {
-            true => unsupported(ApiKey::ListConfigResources, "name the kinds of resources"),
+            true => unsupported(ApiKey::ListConfigResources, "filter by resource type"),
             false => error,
         })?;
         ApiError::check(response.error_code, None)?;

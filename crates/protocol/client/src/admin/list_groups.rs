@@ -82,7 +82,7 @@ impl Admin {
         let check = |response: &ListGroupsResponse| ErrorCode::from(response.error_code);
         let response = self.client.call(&Target::Broker(broker), call, request, check).await;
         let response = response.map_err(|error| match is_unsupported(&error) {
-            true => unsupported(ApiKey::ListGroups, "choose groups by state or type"),
+            true => unsupported(ApiKey::ListGroups, "filter groups by state or type"),
             false => error,
         })?;
         ApiError::check(response.error_code, None)?;

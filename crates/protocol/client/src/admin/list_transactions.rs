@@ -80,7 +80,7 @@ impl Admin {
         };
         let response = self.client.call(&Target::Broker(broker), call, |_| request.clone(), check).await;
         let response = response.map_err(|error| match is_unsupported(&error) {
-            true => unsupported(ApiKey::ListTransactions, "choose transactions by duration or pattern"),
+            true => unsupported(ApiKey::ListTransactions, "filter transactions by duration or pattern"),
             false => error,
         })?;
         outcome(response.error_code, None)?;

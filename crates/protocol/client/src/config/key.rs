@@ -139,12 +139,12 @@ impl Key {
         match role {
             _ if foreign.is_empty() => Ok(()),
             ClassRole::OnRecords => Err(format!(
-                "Java classes cannot run here, and records would pass without {}; remove this setting if that is acceptable",
+                "Ottla cannot run the Java class {}; remove this setting to process records without it",
                 foreign.join(", ")
             )),
             ClassRole::Beside => {
                 tracing::warn!(
-                    "{} has no effect: Java classes cannot run here: {}",
+                    "{} has no effect: Ottla cannot run Java classes: {}",
                     self.name,
                     foreign.join(", ")
                 );
@@ -160,9 +160,9 @@ fn is_boolean(text: &str) -> bool {
 
 fn check_number(text: &str, low: i64, high: i64, bits: &str) -> Result<(), String> {
     let limits = match (low, high) {
-        (i64::MIN, i64::MAX) => format!("expected a whole number of {bits} bits"),
+        (i64::MIN, i64::MAX) => format!("expected a {bits}-bit integer"),
         (low, i64::MAX) => format!("expected a whole number of at least {low}"),
-        (low, INT_MAX) => format!("expected a whole number of at least {low}, of {bits} bits"),
+        (low, INT_MAX) => format!("expected a {bits}-bit integer of at least {low}"),
         (low, high) => format!("expected a whole number from {low} to {high}"),
     };
     match text.parse::<i64>() {

@@ -125,7 +125,9 @@ impl ClientConfig {
     /// Reads the common part. A client without a `client.id` gets `default_id` with a number.
     pub(crate) fn from_values(values: &Values, default_id: &str) -> Result<Self, ConfigError> {
         if values.text("client.dns.lookup").is_some_and(|text| text.trim() != "use_all_dns_ips") {
-            tracing::warn!("client.dns.lookup: names are not looked up by address; use_all_dns_ips is used");
+            tracing::warn!(
+                "client.dns.lookup: reverse DNS lookups are not supported; use_all_dns_ips is used"
+            );
         }
         let client_id = match values.text("client.id") {
             Some(id) if !id.is_empty() => id.to_owned(),
@@ -181,9 +183,10 @@ fn bootstrap(values: &Values) -> Result<Bootstrap, ConfigError> {
         values.is_known("bootstrap.controllers") && !values.list("bootstrap.controllers").is_empty();
     let brokers = !values.list("bootstrap.servers").is_empty();
     match (brokers, controllers) {
-        (true, true) => {
-            Err(values.wrong("bootstrap.controllers", "only one of it and bootstrap.servers may be set"))
-        }
+        (true, true) => Err(values.wrong(
+            "bootstrap.controllers",
+            "only one of bootstrap.controllers and bootstrap.servers may be set",
+        )),
         (false, true) => addresses(values, "bootstrap.controllers").map(Bootstrap::Controllers),
         (true, false) => addresses(values, "bootstrap.servers").map(Bootstrap::Brokers),
         (false, false) => {
@@ -272,8 +275,7 @@ mod tests {
         assert_eq!(read("${env:CARGO_PKG_NAME} ").unwrap().client_id, "ottla-client");
         assert_eq!(
             read("${env:NO_SUCH_NAME}").unwrap_err().to_string(),
-            "invalid value ${env:NO_SUCH_NAME} for configuration client.id: ${env:NO_SUCH_NAME} stands for nothing: the \
-             environment has no variable NO_SUCH_NAME"
+            "invalid value ${env:NO_SUCH_NAME} for configuration client.id: ${env:NO_SUCH_NAME} cannot be resolved: the environment variable NO_SUCH_NAME is not set"
         );
         // A configuration file for several clients may have keys that this client does not use.
         let foreign = [("bootstrap.servers", "a:1"), env, class, ("ssl.key.password", "${env:NO_SUCH_NAME}")];

@@ -44,7 +44,7 @@ enum Provider {
 
 /// A variable that cannot be resolved.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("${{{variable}}} stands for nothing: {reason}")]
+#[error("${{{variable}}} cannot be resolved: {reason}")]
 pub struct UnknownVariable {
     /// The text between the braces.
     pub variable: String,
@@ -183,12 +183,12 @@ impl Provider {
                 Err(format!("allowlist.pattern does not allow {key}"))
             }
             Self::Environment(_) => {
-                env::var(key).map_err(|_| format!("the environment has no variable {key}"))
+                env::var(key).map_err(|_| format!("the environment variable {key} is not set"))
             }
             Self::KubernetesSecret => match read_secret {
                 Some(read) => read(path, key),
                 None => {
-                    Err("secrets of Kubernetes are read only for the configuration file of a node".to_owned())
+                    Err("Kubernetes secrets can be used only for the configuration file of a node".to_owned())
                 }
             },
             Self::Unset => Err(format!("the provider has no class, expected {CLASSES}")),
@@ -270,7 +270,7 @@ mod tests {
         assert_eq!(resolve(&entries, "${env:CARGO_PKG_NAME}").unwrap(), "ottla-client");
         assert_eq!(
             resolve(&entries, "${env:NO_SUCH_NAME}").unwrap_err(),
-            "${env:NO_SUCH_NAME} stands for nothing: the environment has no variable NO_SUCH_NAME"
+            "${env:NO_SUCH_NAME} cannot be resolved: the environment variable NO_SUCH_NAME is not set"
         );
         let only = ("config.providers.env.param.allowlist.pattern", "CARGO");
         let error = resolve(&[&entries[..], &[only]].concat(), "${env:CARGO_PKG_NAME}").unwrap_err();

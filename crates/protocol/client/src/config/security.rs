@@ -59,7 +59,7 @@ fn login(value: Lookup<'_>) -> Result<Login, ConfigError> {
                 return Err(ConfigError::new(
                     SERVICE,
                     "null",
-                    "Kerberos needs the first part of the brokers' principals, such as kafka",
+                    "Kerberos requires the service name, which is the first part of the brokers' principals, such as kafka",
                 ));
             }
             LoginCredentials::Kerberos(login)
@@ -78,7 +78,7 @@ fn credentials(mechanism: Mechanism, module: &LoginModule) -> Result<LoginCreden
     if mechanism == Mechanism::Oauthbearer {
         return unsigned_token(module);
     }
-    let missing = |name: &str| format!("the login module has no {name}");
+    let missing = |name: &str| format!("the login module does not set {name}");
     let username = option("username").ok_or_else(|| missing("username"))?.expose().to_owned();
     let password = option("password").ok_or_else(|| missing("password"))?.clone();
     let is_token = option("tokenauth").is_some_and(|value| value.expose().eq_ignore_ascii_case("true"));
@@ -132,8 +132,8 @@ fn unsigned_token(module: &LoginModule) -> Result<LoginCredentials, String> {
         .collect();
     if !claims.contains_key("sub") {
         return Err(format!(
-            "OAUTHBEARER needs {TOKEN_URL} for the tokens of an identity provider, or the option {STRING_CLAIM}sub=\"NAME\" for one \
-             without a signature"
+            "OAUTHBEARER requires {TOKEN_URL} to get tokens from an identity provider, or the option \
+             {STRING_CLAIM}sub=\"NAME\" for an unsigned token"
         ));
     }
     let lifetime = module.option(LIFETIME).and_then(|seconds| seconds.expose().parse().ok());
@@ -205,7 +205,7 @@ mod tests {
         let jaas = "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required;";
         let url = ("sasl.oauthbearer.token.endpoint.url", "http://127.0.0.1:1/token");
         let keys = [SASL, ("sasl.mechanism", "OAUTHBEARER"), ("sasl.jaas.config", jaas), url];
-        assert!(error(&keys).contains("allowed.urls does not name the URL"));
+        assert!(error(&keys).contains("allowed.urls does not list the URL"));
         let allowed =
             ("org.apache.kafka.sasl.oauthbearer.allowed.urls", "http://a/, http://127.0.0.1:1/token");
         let keys = [&keys[..], &[allowed]].concat();

@@ -230,7 +230,7 @@ fn assignors(values: &Values) -> Result<Vec<Box<dyn PartitionAssignor>>, ConfigE
             return Err(values.wrong(KEY, expected));
         };
         if assignors.iter().any(|known| known.name() == assignor.name()) {
-            return Err(values.wrong(KEY, format!("{name} is there twice")));
+            return Err(values.wrong(KEY, format!("{name} is listed twice")));
         }
         assignors.push(assignor);
     }
@@ -279,8 +279,7 @@ mod tests {
         let wrong = |entries: &[(&str, &str)]| config(entries).unwrap_err();
         assert_eq!(
             wrong(&[("interceptor.classes", "com.shop.Audit")]),
-            "invalid value com.shop.Audit for configuration interceptor.classes: Java classes cannot run here, and records \
-             would pass without com.shop.Audit; remove this setting if that is acceptable"
+            "invalid value com.shop.Audit for configuration interceptor.classes: Ottla cannot run the Java class com.shop.Audit; remove this setting to process records without it"
         );
         assert!(wrong(&[("value.deserializer", "com.shop.Decrypt")]).contains("com.shop.Decrypt"));
         assert!(

@@ -47,7 +47,7 @@ pub enum ConsumerError {
     },
     /// The log was truncated below the position (KIP-320) and there is no reset policy.
     #[error(
-        "truncated partition {partition}: records before offset {offset} are no longer those that were read"
+        "truncated partition {partition}: records before offset {offset} differ from the records that were read"
     )]
     Truncated {
         /// The partition.

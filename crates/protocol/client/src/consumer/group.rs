@@ -257,7 +257,10 @@ impl Group {
             Membership::Classic(member) if !member.is_rejoin_needed() => member.request_rejoin(reason),
             Membership::Classic(_) => {}
             Membership::Consumer(_) => {
-                tracing::warn!(reason, "group.protocol=consumer has no rebalances that a member asks for");
+                tracing::warn!(
+                    reason,
+                    "group.protocol=consumer does not support rebalances that a member requests"
+                );
             }
         });
     }

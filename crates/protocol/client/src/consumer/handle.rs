@@ -224,7 +224,7 @@ impl Consumer {
     /// subscription. Whether the expression is valid is only known with the next poll.
     pub fn subscribe_broker_pattern(&mut self, pattern: &SubscriptionPattern) -> Result<(), ConsumerError> {
         if self.check_group()?.group_protocol != GroupProtocol::Consumer {
-            let text = "only members with group.protocol=consumer can have brokers resolve a pattern";
+            let text = "server-side pattern subscription requires group.protocol=consumer";
             return Err(ClientError::Invalid(text.to_owned()).into());
         }
         self.subscription.subscribe_broker_pattern(pattern)?;
@@ -303,7 +303,7 @@ impl Consumer {
         to: &OffsetAndMetadata,
     ) -> Result<(), ConsumerError> {
         if !to.offset.is_some() {
-            let error = format!("seek offset must not be a negative number, {} is", to.offset);
+            let error = format!("seek offset must not be a negative number, but is {}", to.offset);
             return Err(ClientError::Invalid(error).into());
         }
         let leader = self.leader(partition);

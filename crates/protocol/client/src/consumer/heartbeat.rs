@@ -175,7 +175,7 @@ async fn classic_heartbeat(
             }
         }
         Err(error) => {
-            tracing::debug!(%error, generation = sent.id, "no answer to a heartbeat");
+            tracing::debug!(%error, generation = sent.id, "no response to a heartbeat");
             shared.classic(|member| member.heartbeat_failed(now));
         }
     }
@@ -199,7 +199,7 @@ async fn consumer_heartbeat(
 }
 
 async fn find_again(shared: &SharedMembership, client: &Client, group: &KafkaString) {
-    tracing::info!(%group, "session timed out without hearing of the coordinator, looking it up again");
+    tracing::info!(%group, "session timed out without a response from the coordinator, looking it up again");
     client.forget_coordinator(CoordinatorKind::Group, group);
     match client.coordinator(CoordinatorKind::Group, group, client.deadline()).await {
         Ok(_) => shared.classic(|member| member.coordinator_found(Instant::now())),

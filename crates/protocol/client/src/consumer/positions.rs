@@ -134,7 +134,7 @@ impl Consumer {
                 None => uncommitted.push(partition.clone()),
                 Some(found) if state.phase == PartitionPhase::Initializing => {
                     let leader = leader_of(&cluster, partition).unwrap_or_default();
-                    tracing::info!(%partition, offset = found.offset.0, "beginning at the committed offset");
+                    tracing::info!(%partition, offset = found.offset.0, "starting at the committed offset");
                     let (offset, offset_epoch) = (found.offset, found.leader_epoch);
                     state.seek_unvalidated(Position { offset, offset_epoch, leader });
                 }

@@ -17,7 +17,7 @@ const VERSION: i16 = 3;
 #[derive(Clone, Debug, PartialEq, thiserror::Error)]
 pub(crate) enum ProtocolError {
     /// There are too few bytes for a version.
-    #[error("{0} bytes are too few to hold a version")]
+    #[error("{0} bytes are too few to contain a version")]
     NoVersion(usize),
     /// The version is negative.
     #[error("version {0} is negative")]

@@ -53,8 +53,7 @@ impl Consumer {
             _ => return Ok(()),
         }
         if group.protocol.is_none() {
-            let text =
-                "partition.assignment.strategy names no assignor, or some that have no protocol in common";
+            let text = "partition.assignment.strategy is empty, or its assignors have no rebalance protocol in common";
             return Err(ConsumerError::Protocol(text.to_owned()));
         }
         if self.subscription.has_pattern() && self.client.metadata().cluster().version == 0 {

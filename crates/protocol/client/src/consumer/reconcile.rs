@@ -200,7 +200,7 @@ async fn names_of(client: &Client, ids: &[Uuid]) -> BTreeMap<Uuid, KafkaString> 
             found.filter_map(|topic| Some((topic.topic_id, topic.name?.detach()))).collect()
         }
         Err(error) => {
-            tracing::debug!(%error, "could not ask for the names of topics");
+            tracing::debug!(%error, "could not look up topic names");
             BTreeMap::new()
         }
     }

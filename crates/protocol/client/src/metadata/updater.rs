@@ -62,7 +62,7 @@ impl Updater {
                     }
                 }
                 Err(error) => {
-                    tracing::debug!(%error, "could not learn about the cluster");
+                    tracing::debug!(%error, "could not fetch the cluster metadata");
                     fruitless += 1;
                     failing_since = failing_since.or(last_attempt);
                     self.shared.fail(error);

@@ -68,7 +68,7 @@ async fn silent_node_is_disconnected() {
     let connection = connect(&pool(&nodes)).await.unwrap();
     let started = Instant::now();
     let error = ask(&connection).await.unwrap_err();
-    assert_eq!(error.to_string(), "no answer to Metadata within 1000 ms");
+    assert_eq!(error.to_string(), "no response to Metadata within 1000 ms");
     assert_eq!(started.elapsed(), SECOND);
     assert!(!connection.is_open());
     assert!(ask(&connection).await.is_err());
@@ -99,10 +99,16 @@ async fn node_that_reads_nothing_is_disconnected() {
 #[tokio::test(start_paused = true)]
 async fn invalid_responses_close_the_connection() {
     for (raw, expected) in [
-        (&b"\0\0\0\x05\0\0\0\x07\0"[..], "the node answered request 7 where the answer to Some(1) was due"),
-        (b"\x7f\0\0\0", "the node announced an answer of 2130706432 bytes, 4 to 268435456 are allowed"),
-        (b"\0\0\0\x06\0\0\0\x01\0\0", "the node's answer is malformed: MetadataResponse version 13"),
-        (b"\0\0", "no answer to Metadata within 1000 ms"),
+        (
+            &b"\0\0\0\x05\0\0\0\x07\0"[..],
+            "the node responded to request 7, but the response to Some(1) was expected",
+        ),
+        (
+            b"\x7f\0\0\0",
+            "the node announced a response of 2130706432 bytes, outside the allowed range of 4 to 268435456",
+        ),
+        (b"\0\0\0\x06\0\0\0\x01\0\0", "the node's response is malformed: MetadataResponse version 13"),
+        (b"\0\0", "no response to Metadata within 1000 ms"),
     ] {
         let nodes = Nodes::new(move |_| Answer::Raw(Bytes::from_static(raw)));
         let connection = connect(&pool(&nodes)).await.unwrap();

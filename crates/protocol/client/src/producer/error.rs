@@ -30,7 +30,7 @@ pub enum ProduceError {
         partitions: usize,
     },
     /// The record alone exceeds the size of a request or the buffer memory.
-    #[error("the record takes {size} bytes, more than {key}, which is {limit}")]
+    #[error("the record is {size} bytes, which exceeds {key} ({limit})")]
     RecordTooLarge {
         /// The most bytes that it may need.
         size: usize,
@@ -43,7 +43,7 @@ pub enum ProduceError {
     #[error("timestamp {0} of the record is negative, expected milliseconds since 1970")]
     NegativeTimestamp(i64),
     /// No buffer memory became free in time.
-    #[error("no buffer memory came free within {} ms, {needed} bytes are needed", .after.as_millis())]
+    #[error("could not allocate {needed} bytes of buffer memory within {} ms", .after.as_millis())]
     BufferFull {
         /// The memory that a batch for the record needs, in bytes.
         needed: usize,
@@ -54,7 +54,7 @@ pub enum ProduceError {
     #[error(transparent)]
     Rejected(#[from] ApiError),
     /// The broker refused another record of the same batch.
-    #[error("the record was in one batch with others that the broker found invalid")]
+    #[error("the record was in the same batch as records that the broker rejected as invalid")]
     InBadCompany,
     /// The delivery timeout has expired. Unless the record was never sent, the broker may have written it.
     #[error(

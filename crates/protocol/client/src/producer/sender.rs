@@ -182,11 +182,11 @@ impl Sender {
             Err(error) if error.is_retriable() => tracing::debug!(%error, "no producer id yet"),
             // The authorization may be granted later: the next record causes another attempt.
             Err(error) if error.code() == ErrorCode::ClusterAuthorizationFailed => {
-                tracing::error!(%error, "the producer may have no id");
+                tracing::error!(%error, "the producer is not authorized to get a producer id");
                 shared.fail_all(&ProduceError::NoProducerId(error));
             }
             Err(error) => {
-                tracing::error!(%error, "the cluster gives the producer no id");
+                tracing::error!(%error, "cannot get a producer id from the cluster");
                 *shared.fatal.lock() = Some(ProduceError::NoProducerId(error));
                 shared.wake_all();
             }
@@ -315,7 +315,7 @@ impl Sender {
         let answer = match answer {
             Ok(answer) => answer,
             Err(error) => {
-                tracing::debug!(broker = self.queue.broker, %error, "a produce request got no answer");
+                tracing::debug!(broker = self.queue.broker, %error, "a produce request got no response");
                 self.shared.client.metadata().request_update();
                 for sent in sent {
                     let verdict = Verdict::Lost(error.clone());

@@ -378,7 +378,7 @@ async fn sends_wait_up_to_max_block() {
     assert!(matches!(error, ProduceError::BufferFull { .. }), "{error}");
     assert_eq!(started.elapsed().as_millis(), 1000);
     let error = producer.send(&to(0, &"v".repeat(300))).await.unwrap_err();
-    assert_eq!(error.to_string(), "the record takes 386 bytes, more than buffer.memory, which is 300");
+    assert_eq!(error.to_string(), "the record is 386 bytes, which exceeds buffer.memory (300)");
     let error = producer.send(&to(3, "x")).await.unwrap_err();
     assert_eq!(error.to_string(), "topic t has 1 partitions, and no partition 3");
     producer.close(Duration::from_secs(1)).await;

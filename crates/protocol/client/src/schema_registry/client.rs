@@ -59,7 +59,7 @@ pub struct RegisteredSchema {
 #[derive(Debug, thiserror::Error)]
 pub enum RegistryError {
     /// None of the registries could be reached.
-    #[error("the schema registry at {url} cannot be asked: {error}")]
+    #[error("the schema registry at {url} cannot be reached: {error}")]
     Unreachable {
         /// The last one that was tried.
         url: String,
@@ -67,7 +67,7 @@ pub enum RegistryError {
         error: std::io::Error,
     },
     /// The registry returned an error.
-    #[error("the schema registry refuses: {message} (error {code})")]
+    #[error("the schema registry refused the request: {message} (error {code})")]
     Refused {
         /// Confluent's error code, or the HTTP status of an answer without one.
         code: i64,
@@ -75,7 +75,7 @@ pub enum RegistryError {
         message: String,
     },
     /// The response lacks required data.
-    #[error("the schema registry's answer lacks '{0}'")]
+    #[error("the schema registry's response is missing '{0}'")]
     Incomplete(&'static str),
     /// The address is not valid.
     #[error("schema.registry.url: '{0}' is invalid; expected http://HOST:PORT")]

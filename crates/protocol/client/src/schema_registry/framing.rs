@@ -29,7 +29,7 @@ pub struct Framed<'a> {
 
 /// A value without a schema id.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("the value does not begin with a schema's id: a zero byte and four more are needed")]
+#[error("the value does not begin with a schema id: expected a zero magic byte and a 4-byte id")]
 pub struct Unframed;
 
 /// Puts a schema id before a value.

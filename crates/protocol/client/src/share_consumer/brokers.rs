@@ -130,7 +130,7 @@ impl ShareConsumer {
             state.session.reset();
             state.rests_until = rests_until;
             self.client.heed(&Target::Broker(broker), error.code());
-            tracing::debug!(broker, %error, "a broker does not answer a share consumer");
+            tracing::debug!(broker, %error, "a broker does not respond to a share consumer");
             let api_error = ApiError { code: error.code(), message: Some(error.to_string()) };
             sent.into_iter()
                 .for_each(|(place, batches)| self.note_unsettled(place, &batches, api_error.clone()));
@@ -175,7 +175,7 @@ impl ShareConsumer {
     fn note_unsettled(&mut self, place: TopicIdPartition, batches: &[AcknowledgementBatch], error: ApiError) {
         let partition = self.name(place);
         let offsets = batches.iter().map(|batch| batch.first_offset..=batch.last_offset).collect();
-        tracing::warn!(%partition, ?offsets, %error, "records are not settled, others may get them");
+        tracing::warn!(%partition, ?offsets, %error, "records were not acknowledged, and may be delivered to other consumers");
         self.unsettled.push(Unsettled { partition, offsets, error });
     }
 

@@ -97,7 +97,7 @@ impl ShareConsumerConfig {
         }
         let group_id = values.text("group.id").unwrap_or_default();
         if group_id.is_empty() {
-            return Err(values.wrong("group.id", "a share consumer needs the name of its group"));
+            return Err(values.wrong("group.id", "a share consumer requires a group id"));
         }
         let int = |name| i32::try_from(values.number(name)).unwrap_or(i32::MAX);
         let is = |name, value: &str| values.text(name).is_some_and(|text| text.trim() == value);

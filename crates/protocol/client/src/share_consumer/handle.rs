@@ -277,7 +277,7 @@ impl ShareConsumer {
             let ended = timeout_at(self.client.deadline(), async {
                 while let Some(ended) = endings.join_next().await {
                     if let Ok(Err(error)) = ended {
-                        tracing::debug!(%error, "a share session ends by itself");
+                        tracing::debug!(%error, "cannot close a share session; the broker will expire it");
                     }
                 }
             });
@@ -303,7 +303,7 @@ impl ShareConsumer {
             Some((place, offset)) => {
                 let partition = self.name(*place);
                 let text = format!(
-                    "acknowledge all records before the next poll: {partition} has one at offset {offset}"
+                    "acknowledge all records before the next poll: {partition} has an unacknowledged record at offset {offset}"
                 );
                 Err(ClientError::Invalid(text).into())
             }

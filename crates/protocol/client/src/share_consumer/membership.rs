@@ -161,7 +161,7 @@ impl Heartbeats {
                 self.sent = None;
                 match error.code() {
                     ErrorCode::FencedMemberEpoch | ErrorCode::UnknownMemberId => {
-                        tracing::info!(group = %self.group, %error, "the share group continued without this consumer: joining again");
+                        tracing::info!(group = %self.group, %error, "this consumer was removed from the share group: joining again");
                         self.epoch = JOINING;
                         self.news.send_replace(MemberNews::default());
                         Some(backoff)

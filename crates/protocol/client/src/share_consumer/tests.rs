@@ -205,7 +205,7 @@ async fn explicit_mode_requires_all_acknowledgements() {
         consumer.acknowledge(&record, AcknowledgeType::Reject).unwrap();
     }
     let refused = consumer.poll(Duration::ZERO).await.unwrap_err().to_string();
-    assert!(refused.contains("t-0 has one at offset 4"), "{refused}");
+    assert!(refused.contains("t-0 has an unacknowledged record at offset 4"), "{refused}");
     let partition = crate::TopicPartition::new(TOPIC, 0);
     assert!(consumer.acknowledge_offset(&partition, 7, AcknowledgeType::Accept).is_err());
     consumer.acknowledge_offset(&partition, 4, AcknowledgeType::Accept).unwrap();

@@ -9,7 +9,7 @@ use crate::ids::{Offset, Timestamp};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum AppendError {
     /// Offsets must increase.
-    #[error("offset {offset} is not above {last}, that of the record before")]
+    #[error("offset {offset} is not above {last}, the offset of the previous record")]
     OffsetNotAbove {
         /// Offset of the record.
         offset: Offset,
@@ -28,7 +28,7 @@ pub enum AppendError {
     #[error("timestamp {0} is negative and not -1")]
     NegativeTimestamp(Timestamp),
     /// The length of a batch has 31 bits.
-    #[error("the batch would have {size} bytes before compression, {MAX_SIZE} are the most")]
+    #[error("the batch would have {size} bytes before compression, above the maximum of {MAX_SIZE}")]
     TooLarge {
         /// The length with this record.
         size: usize,
@@ -39,19 +39,19 @@ pub enum AppendError {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum BuildError {
     /// A transaction needs a producer.
-    #[error("a transactional batch needs a producer id")]
+    #[error("a transactional batch requires a producer id")]
     TransactionWithoutProducer,
     /// A producer needs an epoch.
-    #[error("a batch with a producer id needs a producer epoch")]
+    #[error("a batch with a producer id requires a producer epoch")]
     NoProducerEpoch,
     /// A producer's records need sequences.
-    #[error("a batch with a producer id needs a sequence, {0} is none")]
+    #[error("a batch with a producer id requires a sequence number, but {0} is not valid")]
     NegativeSequence(i32),
     /// The codec failed.
     #[error(transparent)]
     Compress(#[from] CompressError),
     /// The length of a batch has 31 bits, and compression made it longer.
-    #[error("the batch has {size} bytes, {MAX_SIZE} are the most")]
+    #[error("the batch has {size} bytes, above the maximum of {MAX_SIZE}")]
     TooLarge {
         /// The length in bytes.
         size: usize,

@@ -103,7 +103,7 @@ impl Decode for GzipStream<'_> {
 fn header_size(input: &[u8]) -> Result<usize, Failure> {
     let fixed = input.first_chunk::<FIXED_HEADER_SIZE>().ok_or(Failure::Truncated)?;
     if fixed[..2] != MAGIC {
-        return Err(Failure::Corrupt("its magic is not that of gzip"));
+        return Err(Failure::Corrupt("its gzip magic number is wrong"));
     }
     if fixed[2] != DEFLATE {
         return Err(Failure::Corrupt("its method is not deflate"));

@@ -122,14 +122,14 @@ fn read_block(block: &[u8], block_size_max: usize, output: &mut Output<'_>) -> R
 fn read_header(input: &[u8], checksum: HeaderChecksum) -> Result<(Frame, &[u8]), Failure> {
     let (magic, descriptor) = input.split_first_chunk::<4>().ok_or(Failure::Truncated)?;
     if *magic != MAGIC {
-        return Err(Failure::Corrupt("its magic is not that of an lz4 frame"));
+        return Err(Failure::Corrupt("its lz4 frame magic number is wrong"));
     }
     let [flags, block] = *descriptor.first_chunk::<2>().ok_or(Failure::Truncated)?;
     if flags & VERSION_BITS != VERSION_1 || flags & RESERVED_FLAGS != 0 {
         return Err(Failure::Corrupt("its version or flags are unknown"));
     }
     if flags & INDEPENDENT_BLOCKS == 0 {
-        return Err(Failure::Corrupt("its blocks depend on each other"));
+        return Err(Failure::Corrupt("dependent blocks are not supported"));
     }
     let size_exponent = block >> 4;
     if block & 0x0f != 0 || !(4..=7).contains(&size_exponent) {

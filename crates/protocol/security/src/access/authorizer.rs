@@ -178,7 +178,10 @@ impl Authorizer {
             return Ok(());
         }
         self.check_acting(user, &Principal::user(user.name())).map_err(|_| {
-            format!("an ACL denies something to a group in the token of {user}, and a job would outlive that token: let a team own it")
+            format!(
+                "an ACL denies access to a group in the token of {user}, and the job would outlive that \
+                 token: make a team the owner of the job"
+            )
         })
     }
 

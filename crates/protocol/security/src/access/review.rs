@@ -48,18 +48,22 @@ impl Decision {
     /// The decision as tools and the console get it.
     pub fn to_json(&self) -> Value {
         let reason = match (self.reason, self.is_allowed) {
-            (Reason::SuperUser, _) => "This is a super user: super.users names it.",
+            (Reason::SuperUser, _) => "This is a super user, listed in super.users.",
             (Reason::Disabled, _) => "The account is disabled, expired or deleted in the directory.",
-            (Reason::Acl, true) => "This ACL allows it.",
-            (Reason::Acl, false) => "This ACL denies it, and takes precedence over ACLs that allow it.",
-            (Reason::Doubt, _) if self.acl.as_ref().is_some_and(|acl| acl.principal.starts_with("User:")) => {
-                "This ACL denies it to a former name of the user, or to its name in another letter case."
+            (Reason::Acl, true) => "This ACL allows the operation.",
+            (Reason::Acl, false) => {
+                "This ACL denies the operation, and takes precedence over ACLs that allow it."
             }
-            (Reason::Doubt, _) => "This ACL denies it to a group that the user may be in.",
+            (Reason::Doubt, _) if self.acl.as_ref().is_some_and(|acl| acl.principal.starts_with("User:")) => {
+                "This ACL denies the operation to a former name of the user, or to its name in another letter case."
+            }
+            (Reason::Doubt, _) => "This ACL denies the operation to a group that the user may be in.",
             (Reason::Reserved, _) => "The resource is reserved for the services of the nodes.",
-            (Reason::NoAcls, true) => "There are no ACLs for it, and allow.everyone.if.no.acl.found is true.",
-            (Reason::NoAcls, false) => "There are no ACLs for it, so only super users may do it.",
-            (Reason::NoneFits, _) => "No ACL allows it for this user.",
+            (Reason::NoAcls, true) => {
+                "There are no ACLs for the resource, and allow.everyone.if.no.acl.found is true."
+            }
+            (Reason::NoAcls, false) => "There are no ACLs for the resource, so only super users have access.",
+            (Reason::NoneFits, _) => "No ACL allows the operation for this user.",
         };
         json!({"isAllowed": self.is_allowed, "reason": reason, "acl": self.acl.as_ref().map(AccessRule::to_json), "through": self.through, "isDoubtful": self.reason == Reason::Doubt})
     }

@@ -133,7 +133,7 @@ impl AuditEvent {
     pub fn unconfirmed(self) -> Self {
         self.with_outcome(
             AuditKind::UnconfirmedChange,
-            "the request was interrupted, and the change may be made",
+            "the request was interrupted, and the change may have been applied",
         )
     }
 

@@ -89,7 +89,7 @@ pub enum PasswordError {
 
 impl PasswordError {
     /// What a client learns of [`NoDirectory`](Self::NoDirectory).
-    pub const NO_DIRECTORY: &str = "the LDAP directory does not answer, so the password cannot be checked";
+    pub const NO_DIRECTORY: &str = "the LDAP directory does not respond, so the password cannot be checked";
 }
 
 /// A server's side of a login by Kerberos.

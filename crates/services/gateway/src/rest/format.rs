@@ -117,7 +117,7 @@ pub fn accepted(accept: Option<&str>) -> Result<Accepted, RestError> {
     match with_format.or_else(|| known.first()) {
         Some((format, media_type)) => Ok(Accepted { format: *format, media_type: media_type.clone() }),
         None => {
-            Err(RestError::new(406, format!("The answer is JSON, which Accept: {accept} does not include")))
+            Err(RestError::new(406, format!("The response is JSON, which Accept: {accept} does not include")))
         }
     }
 }

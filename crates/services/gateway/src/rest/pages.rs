@@ -61,13 +61,15 @@ impl Pages {
         let page = origin.strip_prefix("http://").or_else(|| origin.strip_prefix("https://"));
         let problem = match (page.is_some_and(is_this_machine), route(method, path)) {
             (true, Ok(Call::Stream(topic))) if topic.starts_with('_') || is_secret_topic(&topic) => {
-                format!("pages from {origin} may not read {topic}, which is internal or may have passwords")
+                format!(
+                    "pages from {origin} may not read {topic}, which is internal or may contain passwords"
+                )
             }
             (true, Ok(Call::Stream(_))) => return Ok(()),
             (true, _) => format!("pages from {origin} may only read /stream/TOPIC"),
-            (false, _) => format!("this server refuses requests of pages from {origin}"),
+            (false, _) => format!("this server refuses requests from the origin {origin}"),
         };
-        Err(RestError::new(403, format!("{problem}; {KEY} names the pages that may call it")))
+        Err(RestError::new(403, format!("{problem}; the allowed origins are set in {KEY}")))
     }
 }
 

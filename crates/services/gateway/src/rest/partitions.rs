@@ -89,7 +89,7 @@ pub fn read_seek(body: &Value) -> Result<Seek, RestError> {
 ///
 /// It has another form.
 pub fn read_offsets(body: &Value) -> Result<Vec<(TopicPartition, OffsetAndMetadata)>, RestError> {
-    let expected = r#"{"offsets": [{"topic": "NAME", "partition": 0, "offset": 5}]}, where each may have a text as "metadata""#;
+    let expected = r#"{"offsets": [{"topic": "NAME", "partition": 0, "offset": 5}]}, where each may have a string as "metadata""#;
     let offset = |item: &Value| {
         let offset = number(&item["offset"]).filter(|offset| (0..i64::MAX).contains(offset))?;
         let metadata = if item["metadata"].is_null() { "" } else { item["metadata"].as_str()? };

@@ -77,7 +77,10 @@ fn check_names(fields: &Fields<'_>, known: &[&str], place: &str) -> Result<(), R
     match fields.keys().find(|name| !known.contains(&name.as_str())) {
         Some(name) => {
             let known = known.join(", ");
-            Err(RestError::new(422, format!("Unrecognized field {name:?} in {place}; it may have {known}")))
+            Err(RestError::new(
+                422,
+                format!("Unrecognized field {name:?} in {place}; allowed fields: {known}"),
+            ))
         }
         None => Ok(()),
     }
@@ -129,7 +132,7 @@ pub fn encode(format: Format, text: &str) -> Result<Vec<u8>, RestError> {
     decoded.ok_or_else(|| {
         let start: String = text.chars().take(40).collect();
         let remedy = "for JSON, use Content-Type: application/vnd.kafka.json.v2+json";
-        RestError::new(400, format!("{start} is not a string of base64; {remedy}"))
+        RestError::new(400, format!("{start} is not a base64 string; {remedy}"))
     })
 }
 

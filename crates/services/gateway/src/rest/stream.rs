@@ -104,7 +104,7 @@ pub fn ticket(query: &str) -> Option<String> {
 }
 
 fn wrong(place: &str, value: &str, expected: &str) -> RestError {
-    RestError::new(400, format!("{value:?} is wrong in {place}; expected: {expected}"))
+    RestError::new(400, format!("{value:?} is invalid in {place}; expected: {expected}"))
 }
 
 fn start(text: &str) -> Result<Start, RestError> {

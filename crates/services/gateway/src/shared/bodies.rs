@@ -142,7 +142,7 @@ impl Budget {
 }
 
 #[derive(Debug, thiserror::Error)]
-#[error("too many bodies are under way")]
+#[error("too many request bodies are being received at once")]
 struct NoRoom;
 
 /// Whether an error, or one of its causes, is ours.

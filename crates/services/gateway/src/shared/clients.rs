@@ -56,7 +56,7 @@ fn invalid(error: ConfigError) -> ClientError {
 
 /// The cause and the remedy, for a topic that a service needs.
 pub(crate) fn missing_topic(topic: &str) -> String {
-    format!("the topic {topic} does not exist; restore it, or create it with its rules")
+    format!("the topic {topic} does not exist; restore it, or create it with the required settings")
 }
 
 /// Whether the consumer knows another topic of this name than the marked one. It would go on there at its old offsets.

@@ -31,7 +31,7 @@ pub enum ParseFieldError {
     #[error(transparent)]
     Header(#[from] ParseSourceError),
     /// No path.
-    #[error("{0}; so would header:NAME, form:NAME, body and none")]
+    #[error("{0}; header:NAME, form:NAME, body and none are also accepted")]
     Json(#[from] ParseJsonPathError),
 }
 

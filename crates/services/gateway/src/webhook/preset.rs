@@ -111,7 +111,7 @@ pub const PRESETS: &[Preset] = &[
         max_bytes: Settings::MAX_BYTES_MAX,
         rate: RATE_WITHOUT_REPEATS,
         loss_warning: Some(
-            "GitHub never repeats an event. After an outage, redeliver the failed ones under Recent Deliveries.",
+            "GitHub does not retry failed deliveries. After an outage, redeliver them under Recent Deliveries.",
         ),
         ..COMMON
     },
@@ -176,7 +176,7 @@ pub const PRESETS: &[Preset] = &[
         record_key: "form:From",
         rate: RATE_WITHOUT_REPEATS,
         loss_warning: Some(
-            "Twilio repeats an event that was not stored only if its URL there ends with #rc=3&rp=all.",
+            "Twilio retries a failed delivery only if the webhook URL in Twilio ends with #rc=3&rp=all.",
         ),
         wants_twiml: true,
         ..COMMON

@@ -15,16 +15,16 @@ pub enum Refusal {
     #[error("the header {0} is missing")]
     Missing(String),
     /// A header has another form than the webhook expects.
-    #[error("the header {0} has another form than this sender's")]
+    #[error("the header {0} does not have the format expected for this sender")]
     Malformed(String),
     /// The signature is that of another text or secret.
-    #[error("signed with another secret, or changed on the way")]
+    #[error("signed with another secret, or modified in transit")]
     WrongSignature,
     /// The signature is that of another text or secret, and the URL is part of the text.
-    #[error("signed with another secret or for another URL than {0}, or changed on the way")]
+    #[error("signed with another secret or for another URL than {0}, or modified in transit")]
     WrongSignatureOrUrl(String),
     /// The body is not the one whose hash is signed.
-    #[error("the body is another one than that whose hash is in the signed URL")]
+    #[error("the body does not match the hash in the signed URL")]
     WrongBody,
     /// The signature is right, but may be a recording.
     #[error("signed {} ago", words(*.0))]
@@ -33,28 +33,30 @@ pub enum Refusal {
     #[error("signed {} in the future; is this machine's clock correct?", words(*.0))]
     Early(Duration),
     /// The password or token is wrong.
-    #[error("another password than the webhook's")]
+    #[error("the password does not match the webhook's secret")]
     WrongPassword,
     /// The token of a subscription is wrong.
-    #[error("another verify token than the webhook's")]
+    #[error("the verify token does not match the webhook's verify token")]
     WrongVerifyToken,
     /// The webhook accepts anything, but the listener can be reached by others.
-    #[error("an unsigned webhook works only on a listener at 127.0.0.1, and not for web pages")]
+    #[error(
+        "an unsigned webhook works only on a listener at 127.0.0.1, and does not accept requests from web pages"
+    )]
     Unsigned,
     /// This node does not have the secret.
-    #[error("this node has no secret for it: {0}")]
+    #[error("this node cannot read the webhook's secret: {0}")]
     NoSecret(String),
     /// The body is compressed.
-    #[error("the body is compressed ({0}), so that nothing in it can be read")]
+    #[error("the body is compressed ({0}), so its fields cannot be read")]
     Compressed(String),
     /// The body is too long.
-    #[error("the body has more than {0} bytes (--max-bytes)")]
+    #[error("the body exceeds the maximum of {0} bytes (--max-bytes)")]
     TooLong(usize),
     /// The topic does not take a record as long as this.
-    #[error("the topic accepts no record as long as this; raise its max.message.bytes")]
+    #[error("the record is too large for the topic; raise its max.message.bytes")]
     TooLongForTopic,
     /// The broker refuses the record, as for the topic's contract.
-    #[error("the topic refuses it: {0}")]
+    #[error("the topic refuses the record: {0}")]
     Invalid(String),
     /// The body did not arrive.
     #[error("{0}")]
@@ -66,7 +68,7 @@ pub enum Refusal {
     #[error("over the quota of User:webhook.{0}")]
     OverQuota(String),
     /// Too many bodies are under way.
-    #[error("too many bodies are under way")]
+    #[error("too many request bodies are being received at once")]
     Busy,
     /// The user may not write to the topic.
     #[error(
@@ -80,7 +82,7 @@ pub enum Refusal {
         topic: String,
     },
     /// The node has not read the settings yet.
-    #[error("the node has not read its webhooks yet")]
+    #[error("the node has not loaded its webhooks yet")]
     NotReady,
     /// Kafka has not acknowledged the record in time. It may still be stored; then it is known when the sender repeats it.
     #[error("not stored: {0}")]

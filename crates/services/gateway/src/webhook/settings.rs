@@ -70,7 +70,7 @@ pub enum SettingsError {
     #[error("{0} is missing or wrong")]
     Wrong(&'static str),
     /// A later version may know it.
-    #[error("the preset {0:?} is unknown here")]
+    #[error("the preset {0:?} is unknown to this version of Ottla")]
     UnknownPreset(String),
     /// The form of the signature.
     #[error(transparent)]
@@ -167,13 +167,14 @@ impl Settings {
         let mut warnings: Vec<String> = loss_warning.iter().map(|warning| (*warning).to_owned()).collect();
         if self.max_bytes < *max_bytes && *max_bytes > Self::MAX_BYTES {
             warnings.push(format!(
-                "{vendor} sends up to {max_bytes} bytes, and events above {} are lost. create --replace without --max-bytes raises the limit.",
+                "{vendor} sends up to {max_bytes} bytes, and events above {} are lost. To raise the \
+                 limit, run create --replace without --max-bytes.",
                 self.max_bytes
             ));
         }
         if self.rate < *rate && *rate > Self::RATE {
             warnings.push(format!(
-                "{vendor}'s events above {} a second can get lost. create --replace without --rate raises the limit.",
+                "{vendor}'s events above {} a second can get lost. To raise the limit, run create --replace without --rate.",
                 self.rate
             ));
         }
@@ -374,7 +375,7 @@ mod tests {
         for (json, problem) in [
             ("", "the settings are not JSON: EOF while parsing a value at line 1 column 0"),
             ("[]", "topic is missing or wrong"),
-            (r#"{"topic":"a","preset":"later"}"#, "the preset \"later\" is unknown here"),
+            (r#"{"topic":"a","preset":"later"}"#, "the preset \"later\" is unknown to this version of Ottla"),
             (r#"{"topic":"a"}"#, "proof is missing or wrong"),
             (r#"{"topic":"a","preset":"stripe"}"#, "secrets is missing or wrong"),
             (r#"{"topic":"a","preset":"stripe","secrets":[{}]}"#, "id is missing or wrong"),

@@ -16,7 +16,7 @@ pub struct Source {
 
 /// The text names no header.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{0:?} names no header; expected header:NAME or header:NAME[FIELD]")]
+#[error("{0:?} does not specify a header; expected header:NAME or header:NAME[FIELD]")]
 pub struct ParseSourceError(String);
 
 impl FromStr for Source {

@@ -29,7 +29,7 @@ pub(super) enum Part {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ParseTemplateError {
     /// A place for something unknown.
-    #[error("{{{0}}} is unknown; {{body}}, {{url}}, {{form}} and {{header:NAME}} are known")]
+    #[error("{{{0}}} is unknown; expected {{body}}, {{url}}, {{form}} or {{header:NAME}}")]
     Unknown(String),
     /// A brace without its counterpart.
     #[error("{0:?} has a {{ without a }}")]
@@ -38,7 +38,7 @@ pub enum ParseTemplateError {
     #[error(transparent)]
     Header(#[from] ParseSourceError),
     /// A signature that does not depend on the body proves nothing.
-    #[error("{0:?} has neither {{body}} nor {{form}}, so that the signature would fit any body")]
+    #[error("{0:?} has neither {{body}} nor {{form}}, so the signature would be valid for any body")]
     WithoutBody(String),
 }
 
@@ -113,10 +113,16 @@ mod tests {
     #[test]
     fn wrong_templates_say_what_would_be_right() {
         for (text, problem) in [
-            ("{bdy}", "{bdy} is unknown; {body}, {url}, {form} and {header:NAME} are known"),
+            ("{bdy}", "{bdy} is unknown; expected {body}, {url}, {form} or {header:NAME}"),
             ("{body", "\"{body\" has a { without a }"),
-            ("{url}", "\"{url}\" has neither {body} nor {form}, so that the signature would fit any body"),
-            ("{header:}{body}", "\"header:\" names no header; expected header:NAME or header:NAME[FIELD]"),
+            (
+                "{url}",
+                "\"{url}\" has neither {body} nor {form}, so the signature would be valid for any body",
+            ),
+            (
+                "{header:}{body}",
+                "\"header:\" does not specify a header; expected header:NAME or header:NAME[FIELD]",
+            ),
         ] {
             assert_eq!(text.parse::<Template>().unwrap_err().to_string(), problem);
         }

@@ -119,5 +119,5 @@ fn write_reason<T: PropertySet + PartialEq>(reason: Reason, properties: &T, sink
 pub(super) fn read_code(packet_type: PacketType, reader: &mut Reader) -> Result<Reason, Fault> {
     let code = reader.byte().map_err(|fault| fault.within("reason code"))?;
     Reason::from_code(code, packet_type)
-        .ok_or_else(|| Fault::malformed(format!("has no reason code {code:#04x}")))
+        .ok_or_else(|| Fault::malformed(format!("has the invalid reason code {code:#04x}")))
 }

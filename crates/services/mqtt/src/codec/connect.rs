@@ -212,7 +212,7 @@ impl ConnAck {
         }
         let code = reader.byte()?;
         let reason = Reason::from_return_code(code)
-            .ok_or_else(|| Fault::malformed(format!("has no return code {code}")))?;
+            .ok_or_else(|| Fault::malformed(format!("has the invalid return code {code}")))?;
         Ok(Self { session_present, reason, properties: ConnAckProperties::default() })
     }
 

@@ -72,7 +72,7 @@ impl Decoder {
             .filter(|&packet| {
                 packet != PacketType::Auth || self.version.is_none_or(|version| version == Version::V5)
             })
-            .ok_or_else(|| Fault::malformed(format!("no packet begins with {first:#04x}")))?;
+            .ok_or_else(|| Fault::malformed(format!("invalid first byte of a packet: {first:#04x}")))?;
         // Version 3.1 sets DUP when it repeats PUBREL, SUBSCRIBE or UNSUBSCRIBE, and ignores other flags.
         let has_fixed_flags = packet_type != PacketType::Publish && self.version != Some(Version::V31);
         if has_fixed_flags && flags != packet_type.flags() {
@@ -104,7 +104,7 @@ fn read_length(bytes: &[u8]) -> Result<Option<(usize, usize)>, Fault> {
         length |= usize::from(byte & 0x7f) << (7 * place);
         if byte & 0x80 == 0 {
             if byte == 0 && place > 0 {
-                return Err(Fault::malformed("the length has more bytes than it needs"));
+                return Err(Fault::malformed("the length is not encoded in the minimum number of bytes"));
             }
             return Ok(Some((place + 1, length)));
         }

@@ -82,9 +82,9 @@ pub(super) fn read_properties<T: PropertySet>(reader: &mut Reader) -> Result<T, 
         // The standard has variable byte integers here, but no number that needs a second byte.
         let code = reader.byte()?;
         let id = PropertyId::from_code(code)
-            .ok_or_else(|| Fault::malformed(format!("there is no property {code:#04x}")))?;
+            .ok_or_else(|| Fault::malformed(format!("unknown property {code:#04x}")))?;
         if !set.read_one(id, &mut reader).map_err(|fault| fault.within(id.name()))? {
-            return Err(Fault::malformed(format!("has no property {}", id.name())));
+            return Err(Fault::malformed(format!("does not allow the property {}", id.name())));
         }
     }
     Ok(set)
@@ -122,10 +122,7 @@ impl<T: Value> Slot for Option<T> {
 impl<T: Value> Slot for Vec<T> {
     fn read(&mut self, reader: &mut Reader) -> Result<(), Fault> {
         if self.len() == REPEATED_MAX {
-            return Err(Fault::new(
-                Reason::QuotaExceeded,
-                format!("is there more than {REPEATED_MAX} times"),
-            ));
+            return Err(Fault::new(Reason::QuotaExceeded, format!("occurs more than {REPEATED_MAX} times")));
         }
         self.push(T::read(reader)?);
         Ok(())

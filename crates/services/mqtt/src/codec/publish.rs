@@ -35,7 +35,7 @@ impl Qos {
             0 => Ok(Self::AtMostOnce),
             1 => Ok(Self::AtLeastOnce),
             2 => Ok(Self::ExactlyOnce),
-            _ => Err(Fault::malformed("there is no QoS 3")),
+            _ => Err(Fault::malformed("QoS 3 is not valid")),
         }
     }
 }
@@ -64,7 +64,7 @@ impl Publish {
         let qos = Qos::from_bits(flags >> QOS_SHIFT)?;
         let dup = flags & DUP != 0;
         if dup && qos == Qos::AtMostOnce {
-            return Err(Fault::malformed("is marked as repeated, which needs QoS 1 or 2"));
+            return Err(Fault::malformed("has the DUP flag, which requires QoS 1 or 2"));
         }
         Ok(Self {
             dup,

@@ -86,7 +86,7 @@ impl SubscribeOptions {
             0 => RetainHandling::Send,
             1 => RetainHandling::SendIfNew,
             2 => RetainHandling::DontSend,
-            _ => return Err(Fault::protocol("there is no retain handling 3")),
+            _ => return Err(Fault::protocol("retain handling 3 is not valid")),
         };
         Ok(Self {
             qos,
@@ -211,7 +211,7 @@ impl SubAck {
         while has_reasons && !reader.is_empty() {
             let reason = read_code(packet_type, reader)?;
             if version != Version::V5 && reason.is_failure() && reason != Reason::Unspecified {
-                return Err(Fault::malformed(format!("has no return code {:#04x}", reason.code())));
+                return Err(Fault::malformed(format!("has the invalid return code {:#04x}", reason.code())));
             }
             reasons.push(reason);
         }

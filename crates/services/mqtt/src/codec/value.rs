@@ -86,7 +86,7 @@ impl Value for Variable {
             value |= u32::from(byte & 0x7f) << (7 * place);
             if byte & 0x80 == 0 {
                 if byte == 0 && place > 0 {
-                    return Err(Fault::malformed("has more bytes than it needs"));
+                    return Err(Fault::malformed("is not encoded in the minimum number of bytes"));
                 }
                 return Ok(Self(value));
             }

@@ -80,8 +80,10 @@ impl Incoming {
         self.check(&publish)?;
         if publish.qos != Qos::AtMostOnce && self.version == Version::V5 {
             self.quota = self.quota.checked_sub(1).ok_or_else(|| {
-                let message =
-                    format!("more than {} messages wait for an answer", self.limits.receive_maximum);
+                let message = format!(
+                    "more than {} messages are waiting for acknowledgement",
+                    self.limits.receive_maximum
+                );
                 Fault::new(Reason::ReceiveMaximumExceeded, message)
             })?;
         }
@@ -115,7 +117,7 @@ impl Incoming {
         }
         if publish.topic.is_empty() {
             let topic = self.aliases.get(&alias).ok_or_else(|| {
-                Fault::protocol(format!("PUBLISH: topic alias {alias} stands for no topic yet"))
+                Fault::protocol(format!("PUBLISH: topic alias {alias} is not mapped to a topic"))
             })?;
             publish.topic = topic.clone();
         } else {
@@ -140,7 +142,10 @@ impl Incoming {
             return Err(Fault::new(Reason::QosNotSupported, "PUBLISH: this QoS is not supported"));
         }
         if publish.retain && !self.limits.has_retained_messages {
-            return Err(Fault::new(Reason::RetainNotSupported, "PUBLISH: messages are not retained"));
+            return Err(Fault::new(
+                Reason::RetainNotSupported,
+                "PUBLISH: retained messages are not supported",
+            ));
         }
         Ok(())
     }

@@ -44,7 +44,7 @@ impl Connection {
                 return Err(Fault::new(Reason::ClientIdNotValid, "CONNECT: version 3.1 needs a client id"));
             }
             if connect.version == Version::V3 && !connect.clean_start {
-                let message = "CONNECT: a client without a name needs a clean session";
+                let message = "CONNECT: an empty client id requires a clean session";
                 return Err(Fault::new(Reason::ClientIdNotValid, message));
             }
             connect.client_id = self.fresh_client_id.clone();
@@ -107,7 +107,8 @@ impl Connection {
 
 fn check(connect: &Connect, limits: &Limits) -> Result<(), Fault> {
     if connect.properties.authentication_method.is_some() {
-        let message = "CONNECT: logins by AUTH packets are not supported; use user name and password";
+        let message =
+            "CONNECT: enhanced authentication (AUTH packets) is not supported; use user name and password";
         return Err(Fault::new(Reason::BadAuthenticationMethod, message));
     }
     if connect.properties.authentication_data.is_some() {

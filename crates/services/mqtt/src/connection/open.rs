@@ -70,7 +70,10 @@ impl Open {
             // The connection handles it.
             Packet::Disconnect(_) => {}
             Packet::ConnAck(_) | Packet::SubAck(_) | Packet::UnsubAck(_) | Packet::PingResp => {
-                return Err(Fault::protocol(format!("{}: only servers send it", packet.packet_type())));
+                return Err(Fault::protocol(format!(
+                    "{}: only servers may send this packet",
+                    packet.packet_type()
+                )));
             }
         }
         Ok(())
@@ -80,7 +83,9 @@ impl Open {
     pub(super) fn disconnect(&mut self, disconnect: &Disconnect) -> Result<(), Fault> {
         let Some(expiry) = disconnect.properties.session_expiry_interval else { return Ok(()) };
         if self.session_expiry == 0 && expiry > 0 {
-            return Err(Fault::protocol("DISCONNECT: the session of CONNECT ends with the connection"));
+            return Err(Fault::protocol(
+                "DISCONNECT: cannot set a session expiry interval, because it was 0 in CONNECT",
+            ));
         }
         self.session_expiry = expiry.min(self.limits.session_expiry_max);
         Ok(())

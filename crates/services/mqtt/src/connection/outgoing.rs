@@ -133,7 +133,7 @@ impl Outgoing {
     ) -> Result<(), Fault> {
         match session.sent.get(&packet_id) {
             Some(sent) if sent.qos != Qos::AtLeastOnce => {
-                Err(Fault::protocol("PUBACK: the message has QoS 2, whose answer is PUBREC"))
+                Err(Fault::protocol("PUBACK: the message has QoS 2, which requires PUBREC"))
             }
             _ => {
                 forget(packet_id, session, actions);
@@ -146,7 +146,7 @@ impl Outgoing {
     pub(super) fn received(ack: &Ack, session: &mut Session, actions: &mut Actions) -> Result<(), Fault> {
         let packet_id = ack.packet_id;
         if session.sent.get(&packet_id).is_some_and(|sent| sent.qos != Qos::ExactlyOnce) {
-            return Err(Fault::protocol("PUBREC: the message has QoS 1, whose answer is PUBACK"));
+            return Err(Fault::protocol("PUBREC: the message has QoS 1, which requires PUBACK"));
         }
         let is_known = forget(packet_id, session, actions) || session.released.contains(&packet_id);
         if ack.reason.is_failure() {

@@ -33,7 +33,7 @@ impl Open {
             }
             if options.no_local && filter.as_ref().is_ok_and(|filter| filter.share().is_some()) {
                 return Err(Fault::protocol(
-                    "SUBSCRIBE: a shared subscription cannot leave out own messages",
+                    "SUBSCRIBE: a shared subscription cannot use the No Local option",
                 ));
             }
             checked.push(filter.map(|filter| {

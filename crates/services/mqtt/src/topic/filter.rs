@@ -27,19 +27,19 @@ impl Filter {
         let mut start = 0;
         if let Some(rest) = text.strip_prefix(SHARE) {
             let (share, filter) =
-                rest.split_once('/').ok_or_else(|| invalid("has no filter after the name of the share"))?;
+                rest.split_once('/').ok_or_else(|| invalid("has no filter after the share name"))?;
             if share.is_empty() || share.contains(['+', '#']) {
-                return Err(invalid("has a share without a name, or with a wildcard in it"));
+                return Err(invalid("has a share name that is empty or contains a wildcard"));
             }
             if filter.is_empty() {
-                return Err(invalid("has no filter after the name of the share"));
+                return Err(invalid("has no filter after the share name"));
             }
             start = text.len() - filter.len();
         }
         let mut levels = text[start..].split('/').peekable();
         while let Some(level) = levels.next() {
             if level.len() > 1 && level.contains(['+', '#']) {
-                return Err(invalid("has a wildcard beside other text in a level"));
+                return Err(invalid("has a wildcard that does not occupy an entire level"));
             }
             if level == "#" && levels.peek().is_some() {
                 return Err(invalid("has levels after `#`"));

@@ -70,7 +70,7 @@ impl Rule {
         }
         let filter = Filter::parse(pattern).map_err(|invalid| error(format!("is wrong: {invalid}")))?;
         if filter.share().is_some() {
-            return Err(error("has a shared filter".to_owned()));
+            return Err(error("has a shared subscription filter".to_owned()));
         }
         // Two names in one level could be split in several ways, and one caller could pass for another.
         if pattern.split('/').any(|level| level.matches("%u").count() + level.matches("%c").count() > 1) {

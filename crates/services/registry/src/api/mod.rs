@@ -90,5 +90,5 @@ pub fn change(
 }
 
 fn no_such_path(request: &Request) -> ApiError {
-    ApiError::new(404, format!("there is nothing at /{}", request.path.join("/")))
+    ApiError::new(404, format!("no such endpoint: /{}", request.path.join("/")))
 }

@@ -128,7 +128,7 @@ impl Rights<'_> {
                 let denied = |denied| {
                     ApiError::new(
                         FORBIDDEN,
-                        format!("{name} is the enforced contract of {topic}, and {denied}"),
+                        format!("{name} is the enforced contract of {topic}, but {denied}"),
                     )
                 };
                 self.cluster

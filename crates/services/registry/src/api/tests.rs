@@ -134,7 +134,7 @@ fn references_in_a_circle_are_refused() {
     registry.ask("PUT /mode", &json!({"mode": "READWRITE"}));
     let (status, answer) = registry.ask("POST /subjects/c/versions", &body("c", "a"));
     assert_eq!((status, &answer["error_code"]), (422, &json!(42201)));
-    assert_eq!(answer["message"], "invalid schema: the references lead in a circle to version 1 of 'a'");
+    assert_eq!(answer["message"], "invalid schema: circular reference to version 1 of 'a'");
 }
 
 #[test]
@@ -257,7 +257,7 @@ fn bad_requests_say_what_would_be_right() {
             "PUT /config",
             json!({"compatibility": "SOON"}),
             42203,
-            "the compatibility \"SOON\" is none of NONE, BACKWARD, ",
+            "the compatibility \"SOON\" is not one of NONE, BACKWARD, ",
         ),
         ("POST /subjects/a/versions", json!({"schema": {"type": "int"}}), 400, "'schema' must be a string"),
         ("POST /subjects/a/versions", json!({"schema": ""}), 42201, "invalid schema: the schema is empty"),

@@ -57,7 +57,7 @@ impl State {
         let old = self.parsed(&version.content, &subject.context).map_err(|error| {
             let problem =
                 format!("the stored version {number} of '{subject}' cannot be read: {}", error.message);
-            let remedy = "delete it, or compare with none at the level NONE";
+            let remedy = "delete it, or set the compatibility level to NONE";
             ApiError::new(error.code, format!("{problem}; {remedy}"))
         })?;
         let policy = self.policy(subject);

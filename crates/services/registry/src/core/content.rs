@@ -90,7 +90,9 @@ impl Content {
         let schema_type = match object.get("schemaType") {
             None | Some(Value::Null) => SchemaType::Avro,
             Some(Value::String(name)) => SchemaType::of(name).ok_or_else(|| {
-                ApiError::invalid_schema(format!("the schemaType '{name}' is none of AVRO, JSON, PROTOBUF"))
+                ApiError::invalid_schema(format!(
+                    "the schemaType '{name}' is not one of AVRO, JSON, PROTOBUF"
+                ))
             })?,
             Some(_) => return Err(ApiError::bad_request("'schemaType' must be a string")),
         };
@@ -99,7 +101,7 @@ impl Content {
             None | Some(Value::Null) => String::new(),
             Some(_) => {
                 return Err(ApiError::bad_request(
-                    "'schema' must be a string: the schema's text, in quotes of its own",
+                    "'schema' must be a string: the schema's text, encoded as a JSON string",
                 ));
             }
         };
@@ -117,7 +119,7 @@ fn read_references(value: Option<&Value>) -> Result<Vec<Reference>, ApiError> {
     let Some(value) = value.filter(|value| !value.is_null()) else { return Ok(Vec::new()) };
     let list = value.as_array().ok_or_else(|| ApiError::bad_request("'references' must be a list"))?;
     if list.len() > REFERENCES_MAX {
-        let problem = format!("a schema may have {REFERENCES_MAX} references, not {}", list.len());
+        let problem = format!("a schema may have at most {REFERENCES_MAX} references, not {}", list.len());
         return Err(ApiError::invalid_schema(problem));
     }
     let mut references = Vec::with_capacity(list.len());
@@ -127,7 +129,7 @@ fn read_references(value: Option<&Value>) -> Result<Vec<Reference>, ApiError> {
             text.map(str::to_owned)
         };
         let missing =
-            |key: &str| ApiError::invalid_schema(format!("a reference lacks its '{key}': {reference}"));
+            |key: &str| ApiError::invalid_schema(format!("a reference is missing its '{key}': {reference}"));
         let version =
             reference.get("version").and_then(Value::as_i64).and_then(|version| i32::try_from(version).ok());
         references.push(Reference {

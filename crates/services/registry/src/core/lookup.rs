@@ -78,8 +78,7 @@ impl State {
             };
             let place = self.place(reference, &context);
             if open.contains(&place) {
-                let problem =
-                    format!("the references lead in a circle to version {} of '{}'", place.1, place.0);
+                let problem = format!("circular reference to version {} of '{}'", place.1, place.0);
                 return Err(ApiError::invalid_schema(problem));
             }
             if !seen.insert((place.clone(), reference.name.clone())) {

@@ -175,7 +175,7 @@ impl RuleSet {
 fn read_rule(value: &Value) -> Result<Rule, String> {
     let given = value.as_object().ok_or("a rule must be an object")?;
     let word = |key: &str| given.get(key).and_then(text);
-    let name = word("name").filter(|name| !name.is_empty()).ok_or("a rule lacks its 'name'")?;
+    let name = word("name").filter(|name| !name.is_empty()).ok_or("a rule is missing its 'name'")?;
     if name.chars().count() > RULE_NAME_MAX {
         return Err(format!("a rule's name has more than {RULE_NAME_MAX} characters"));
     }
@@ -183,7 +183,8 @@ fn read_rule(value: &Value) -> Result<Rule, String> {
     rule.insert("name".to_owned(), json!(name));
     let choice = |key: &str, known: &[&str], default: &str| {
         let value = word(key).map_or_else(|| default.to_owned(), |value| value.to_uppercase());
-        let problem = format!("the rule '{name}' has '{key}' {value}, which is none of {}", known.join(", "));
+        let problem =
+            format!("the rule '{name}' has '{key}' {value}, which is not one of {}", known.join(", "));
         if known.contains(&value.as_str()) { Ok(json!(value)) } else { Err(problem) }
     };
     if let Some(doc) = word("doc") {
@@ -191,7 +192,7 @@ fn read_rule(value: &Value) -> Result<Rule, String> {
     }
     rule.insert("kind".to_owned(), choice("kind", RULE_KINDS, "TRANSFORM")?);
     rule.insert("mode".to_owned(), choice("mode", RULE_MODES, "WRITEREAD")?);
-    let kind = word("type").ok_or_else(|| format!("the rule '{name}' lacks its 'type'"))?;
+    let kind = word("type").ok_or_else(|| format!("the rule '{name}' is missing its 'type'"))?;
     rule.insert("type".to_owned(), json!(kind));
     let tags = given.get("tags").and_then(texts).filter(|tags| !tags.is_empty());
     tags.map(|tags| rule.insert("tags".to_owned(), json!(tags)));

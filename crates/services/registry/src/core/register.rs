@@ -115,7 +115,7 @@ impl State {
         self.check_writable(subject)?;
         if let Some(id) = request.id {
             let problem = format!(
-                "subject '{subject}' is not in mode IMPORT, so that no schema can be given the id {id}"
+                "subject '{subject}' is not in mode IMPORT, so a schema cannot be registered with the id {id}"
             );
             return Err(ApiError::not_permitted(problem));
         }
@@ -142,7 +142,7 @@ impl State {
 
         let empty = Context::default();
         let id = known.or_else(|| context.unwrap_or(&empty).next_id(&self.lost_offsets));
-        id.ok_or_else(|| ApiError::not_permitted("all ids of the context are used"))
+        id.ok_or_else(|| ApiError::not_permitted("all schema ids of the context are in use"))
     }
 
     /// Adds metadata and rules from the configuration and from the previous version.
@@ -170,7 +170,8 @@ impl State {
             return Err(ApiError::invalid_schema("the schema is empty"));
         }
         let Some(id) = request.id else {
-            let problem = format!("subject '{subject}' is in mode IMPORT, where every schema needs its 'id'");
+            let problem =
+                format!("subject '{subject}' is in mode IMPORT, where every schema requires an 'id'");
             return Err(ApiError::not_permitted(problem));
         };
         if let Ok(known) = self.identified(&subject.context, id)

@@ -191,7 +191,7 @@ impl State {
             return Ok(ordered(&config));
         }
         own.map(ordered).ok_or_else(|| {
-            let hint = "ask with defaultToGlobal=true for what holds";
+            let hint = "use defaultToGlobal=true to get the effective value";
             ApiError::new(
                 40408,
                 format!("subject '{subject}' has no compatibility configuration of its own; {hint}"),
@@ -254,7 +254,7 @@ impl State {
             (None, None) => Ok(Mode::default()),
             (None, Some(subject)) if default_to_global => Ok(self.mode(subject)),
             (None, Some(subject)) => {
-                let hint = "ask with defaultToGlobal=true for what holds";
+                let hint = "use defaultToGlobal=true to get the effective value";
                 Err(ApiError::new(40409, format!("subject '{subject}' has no mode of its own; {hint}")))
             }
         }
@@ -272,12 +272,13 @@ impl State {
         is_forced: bool,
     ) -> Result<Vec<Record>, ApiError> {
         let names: Vec<&str> = MODES.iter().map(|(_, name)| *name).collect();
-        let unknown = || ApiError::new(42204, format!("the mode '{word}' is none of {}", names.join(", ")));
+        let unknown =
+            || ApiError::new(42204, format!("the mode '{word}' is not one of {}", names.join(", ")));
         let mode = Mode::of(word).ok_or_else(unknown)?;
         if subject.is_some() && matches!(mode, Mode::Forward | Mode::ReadOnlyOverride) {
             return Err(ApiError::new(
                 42204,
-                format!("the mode {word} is for the whole registry, not for one subject"),
+                format!("the mode {word} applies only to the whole registry, not to a subject"),
             ));
         }
         let mut records = Vec::new();
@@ -291,7 +292,7 @@ impl State {
                 if self.live(subject).next().is_some() && !is_forced {
                     let hint = "delete them first, or repeat with force=true";
                     return Err(ApiError::not_permitted(format!(
-                        "'{subject}' has schemas, so nothing can be imported; {hint}"
+                        "'{subject}' has schemas, so it cannot be set to mode IMPORT; {hint}"
                     )));
                 }
                 if self.live(subject).next().is_none() {
@@ -348,8 +349,9 @@ fn checked(key: &str, value: &Value) -> Result<Value, ApiError> {
     match key {
         "compatibilityLevel" => {
             let names: Vec<&str> = LEVELS.iter().map(|(_, name)| *name).collect();
-            let unknown =
-                || ApiError::new(42203, format!("the compatibility {value} is none of {}", names.join(", ")));
+            let unknown = || {
+                ApiError::new(42203, format!("the compatibility {value} is not one of {}", names.join(", ")))
+            };
             Ok(json!(Level::of(word).ok_or_else(unknown)?.name()))
         }
         "compatibilityPolicy" => match word.to_uppercase().as_str() {

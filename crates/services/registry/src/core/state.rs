@@ -104,8 +104,7 @@ impl State {
             (Key::Config(subject), None) => drop(self.configs.remove(&subject)),
             (Key::Mode(subject), Some(value)) => {
                 let mode = value.get("mode").and_then(Value::as_str).and_then(Mode::of);
-                self.modes
-                    .insert(subject, mode.ok_or_else(|| Unreadable(format!("no known mode: {value}")))?);
+                self.modes.insert(subject, mode.ok_or_else(|| Unreadable(format!("unknown mode: {value}")))?);
             }
             (Key::Mode(subject), None) => drop(self.modes.remove(&subject)),
             (Key::DeleteSubject(subject), Some(value)) => {
@@ -148,7 +147,7 @@ impl State {
             let holders: Vec<String> =
                 known.versions.iter().map(|(subject, _)| subject.to_string()).take(3).collect();
             let problem = format!(
-                "version {number} of '{subject}' has the id {id}, under which {holders:?} hold another schema"
+                "version {number} of '{subject}' has the id {id}, which {holders:?} already use for another schema"
             );
             return Err(Unreadable(problem));
         }

@@ -32,7 +32,7 @@ impl Subject {
     pub(crate) fn check(&self) -> Result<(), ApiError> {
         let refuse = |problem: String| Err(ApiError::new(42208, problem));
         if self.name.is_empty() {
-            return refuse("a subject needs a name".to_owned());
+            return refuse("the subject name must not be empty".to_owned());
         }
         if self.name == "__GLOBAL" || self.name == "__EMPTY" {
             return refuse(format!("the subject '{}' is reserved for the registry itself", self.name));

@@ -116,7 +116,7 @@ impl Member {
                 Ok(()) => is_reported = false,
                 Err(error) => {
                     if !is_reported {
-                        tracing::info!(%error, "the schema registry joins its group again");
+                        tracing::info!(%error, "the schema registry is rejoining its group");
                         is_reported = true;
                     }
                     tokio::time::sleep(RETRY_BACKOFF).await;

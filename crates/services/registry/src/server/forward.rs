@@ -140,7 +140,11 @@ impl Change<'_> {
         let (host, tls) = match url.split_once("://") {
             Some(("http", host)) => (host, None),
             Some(("https", host)) if self.context.peer_tls.is_some() => (host, self.context.peer_tls.clone()),
-            _ => return Err(io::Error::other("this registry has no TLS; give it an https:// listener, too")),
+            _ => {
+                return Err(io::Error::other(
+                    "this registry does not have TLS configured; add an https:// listener",
+                ));
+            }
         };
         let mut headers = vec![("Content-Type", MEDIA_TYPE), ("Accept", MEDIA_TYPE), (FORWARDED, "true")];
         headers.extend(ticket.map(|ticket| ("Authorization", ticket)));

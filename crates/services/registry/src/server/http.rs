@@ -51,8 +51,10 @@ async fn answer(
     request: axum::extract::Request,
 ) -> Result<Reply, ApiError> {
     let (head, body) = request.into_parts();
-    let caller =
-        head.extensions.get::<Caller>().ok_or_else(|| ApiError::new(401, "the request has no caller"))?;
+    let caller = head
+        .extensions
+        .get::<Caller>()
+        .ok_or_else(|| ApiError::new(401, "the request is not authenticated"))?;
     let rights = Rights { cluster: &context.cluster, caller };
     let method = match head.method.as_str() {
         "GET" | "HEAD" => Method::Get,
@@ -95,7 +97,7 @@ fn body_error(error: BodyError) -> ApiError {
         BodyError::TooLong { bytes } => {
             let limit = BODY_LIMITS.bytes_max;
             let problem = format!(
-                "the request has {bytes} bytes or more; a schema and its attributes may have {limit}"
+                "the request has {bytes} bytes or more; the limit for a schema and its attributes is {limit}"
             );
             ApiError::new(42209, problem)
         }
@@ -111,7 +113,7 @@ fn check_media_type(headers: &HeaderMap) -> Result<(), ApiError> {
     if MEDIA_TYPES.iter().any(|known| known.eq_ignore_ascii_case(media_type)) {
         return Ok(());
     }
-    Err(ApiError::new(415, format!("the Content-Type '{text}' is none of {}", MEDIA_TYPES.join(", "))))
+    Err(ApiError::new(415, format!("the Content-Type '{text}' is not one of {}", MEDIA_TYPES.join(", "))))
 }
 
 /// The media type of the response: the registry's own, unless the client only accepts another one.

@@ -57,8 +57,9 @@ pub(super) fn refuse_logins(entries: &Entries<'_>) -> Result<(), ServerConfigErr
         key => key.starts_with("confluent.schema.registry.auth"),
     };
     let Some((key, value)) = entries.iter().find(asks_for_login) else { return Ok(()) };
-    let expected = "a standalone registry has no logins: remove this setting, and protect the port by ssl.client.authentication=REQUIRED, \
-        or use the registry of a node, which authenticates Kafka's users";
+    let expected = "a standalone registry does not authenticate users: remove this setting, and protect the port with \
+        ssl.client.authentication=REQUIRED, or use the registry of a node, which authenticates Kafka's \
+        users";
     Err(ServerConfigError::new(key, value, expected))
 }
 

@@ -106,7 +106,8 @@ impl Store {
             Some(Role::Leader) => Ok(None),
             Some(Role::Follower(url)) => Ok(Some(url.clone())),
             Some(Role::Leaderless) => {
-                let problem = "the schema registries can elect no leader: two have the same address, or none has leader.eligibility";
+                let problem = "the schema registries cannot elect a leader: two have the same address, or none has \
+                     leader.eligibility";
                 Err(ApiError::new(NO_LEADER, problem))
             }
             Some(Role::Unknown) | None => Err(no_leader()),
@@ -135,7 +136,7 @@ impl Store {
         let Log::Topic { topic, .. } = &self.log else { return Ok(None) };
 
         let unknown =
-            |cause: String| ApiError::new(503, format!("the Kafka cluster does not answer: {cause}"));
+            |cause: String| ApiError::new(503, format!("the Kafka cluster does not respond: {cause}"));
         let admin = topic.followed.admin().map_err(|error| unknown(error.to_string()))?;
         let cluster = Box::pin(admin.describe_cluster(DescribeClusterOptions::default())).await;
         Ok(cluster.map_err(|error| unknown(error.to_string()))?.cluster_id)

@@ -109,7 +109,7 @@ impl SchemasTopic {
                 self.left_out.fetch_add(1, Ordering::SeqCst);
 
                 let offset = record.offset().0;
-                tracing::warn!(offset, %error, "a record of {} is left out", self.followed.name());
+                tracing::warn!(offset, %error, "skipped an invalid record of {}", self.followed.name());
             }
         }
     }
@@ -137,7 +137,10 @@ impl SchemasTopic {
 
         // A former leader may have written the same id a moment earlier.
         if self.left_out.load(Ordering::SeqCst) != left_out {
-            return Err(ApiError::new(50001, "the change conflicts with one of another registry; try again"));
+            return Err(ApiError::new(
+                50001,
+                "the change conflicts with a change made by another registry; try again",
+            ));
         }
         Ok(())
     }
@@ -184,7 +187,7 @@ impl SchemasTopic {
         if !offsets.is_empty() {
             tracing::warn!(
                 ?offsets,
-                "{} has lost records; the ids that they may have had are skipped",
+                "{} has lost records; the schema ids that they may have used are skipped",
                 self.followed.name()
             );
             tokio::task::block_in_place(|| self.state.write().lost_offsets = offsets);
@@ -218,7 +221,7 @@ impl From<TopicError> for ApiError {
     fn from(error: TopicError) -> Self {
         match &error {
             TopicError::NotWritten(_, cause) if cause.code() == ErrorCode::MessageTooLarge => {
-                Self::new(42209, format!("{error}; the topic's max.message.bytes may be raised"))
+                Self::new(42209, format!("{error}; raise the topic's max.message.bytes"))
             }
             TopicError::NotRead { .. } | TopicError::NotWritten(..) => Self::new(50001, error.to_string()),
             TopicError::NotReadBack(_) => Self::new(50002, error.to_string()),
@@ -263,7 +266,7 @@ mod tests {
             (Some(&key(2)), b"[]", "a schema's value is not an object"),
             (Some(&key(2)), br#"{"schema":"x"}"#, "version 2 of 's' has no id"),
             (Some(&key(2)), br#"{"id":2}"#, "version 2 of 's' has no schema"),
-            (Some(&key(2)), br#"{"id":1,"schema":"other"}"#, "version 2 of 's' has the id 1, under which"),
+            (Some(&key(2)), br#"{"id":1,"schema":"other"}"#, "version 2 of 's' has the id 1, which"),
         ] {
             let error = read(key, value).expect_err(problem);
             assert!(error.starts_with(problem), "{error}");

@@ -111,7 +111,7 @@ impl Follower {
     fn recover(&mut self) {
         if std::mem::take(&mut self.failures) > 0 {
             *self.topic.0.problem.lock() = None;
-            tracing::info!(topic = self.topic.name(), "the topic is read again");
+            tracing::info!(topic = self.topic.name(), "the topic is readable again");
         }
     }
 

@@ -244,7 +244,7 @@ mod tests {
         let error = |bytes: &[u8]| layout.decode(Some(bytes), None).unwrap_err().to_string();
         assert_eq!(
             error(b"plain"),
-            "the value does not begin with a schema's id: a zero byte and four more are needed"
+            "the value does not begin with a schema id: expected a zero magic byte and a 4-byte id"
         );
         assert_eq!(error(&[0, 0, 0, 0, 1, 2]), "the record has no schema");
     }

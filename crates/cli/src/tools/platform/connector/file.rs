@@ -70,7 +70,7 @@ mod tests {
         let error = saved("a.json", b"{\n\"file\": \"a\",\n}").unwrap_err();
         assert!(error.ends_with("a.json: line 3, column 1, at `}`: trailing comma"), "{error}");
         let error = saved("a.json", b"{\"file\": \"K\xf6ln\"}").unwrap_err();
-        assert!(error.contains("the byte 0xF6 is not UTF-8"), "{error}");
+        assert!(error.contains("the byte 0xF6 is not valid UTF-8"), "{error}");
         let error = saved("a.properties", b"file=a").unwrap_err();
         assert!(error.contains("a.properties: a connector's file is"), "{error}");
     }

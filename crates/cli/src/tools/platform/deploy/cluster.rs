@@ -22,13 +22,13 @@ use crate::tools::platform::connector::Worker;
 use crate::tools::platform::query;
 
 pub(super) const REGISTRY: OptionSpec =
-    OptionSpec::value("registry", "URL", "The schema registry, if the cluster has none.");
+    OptionSpec::value("registry", "URL", "The URL of the schema registry, if the cluster does not run one.");
 pub(super) const WORKER: OptionSpec =
-    OptionSpec::value("worker", "URL", "The Connect worker, if the cluster has none.");
+    OptionSpec::value("worker", "URL", "The URL of the Connect worker, if the cluster does not run one.");
 pub(super) const SQL_SERVER: OptionSpec =
-    OptionSpec::value("sql-server", "URL", "The SQL server, if the cluster has none.");
+    OptionSpec::value("sql-server", "URL", "The URL of the SQL server, if the cluster does not run one.");
 pub(super) const CONSOLE: OptionSpec =
-    OptionSpec::value("console", "URL", "The console, if the cluster has none.");
+    OptionSpec::value("console", "URL", "The URL of the console, if the cluster does not run one.");
 
 /// How long a service may take to start, which it does at its first request.
 const SERVICE_START: &str = "60s";
@@ -132,7 +132,11 @@ impl Cluster {
 
         let name = service.name();
         let option = option_of(service).name;
-        Err(anyhow!("the folder has {objects}, but no node has ottla.{name}.listener; set it, or name the service with --{option}").into())
+        Err(anyhow!(
+            "the folder declares {objects}, but no node has ottla.{name}.listener; set it, or specify the \
+             service with --{option}"
+        )
+        .into())
     }
 
     /// A session of PostgreSQL's dialect.
@@ -182,6 +186,6 @@ pub(crate) fn cause_of(stop: Stop) -> String {
         Stop::Usage(text) | Stop::Misused(text) | Stop::Message(text) => text,
         Stop::Failed(error) => format!("{error:#}"),
         Stop::Output(error) => error.to_string(),
-        Stop::Status(status) => format!("it has ended with status {status}"),
+        Stop::Status(status) => format!("the command exited with status {status}"),
     }
 }

@@ -101,8 +101,8 @@ impl<'a> StoredInventory<'a> {
 
 fn inventory_problem(topic: &str, verb: &str, cause: &str) -> String {
     format!(
-        "cannot {verb} the topic {topic}, which lists what this project has created: {}. In a team, begin the name in ottla.yaml with \
-         the team's prefix",
+        "cannot {verb} the topic {topic}, which lists what this project has created: {}. If you are in a \
+         team, begin the project name in ottla.yaml with the team's prefix",
         cause.trim_end_matches('.')
     )
 }
@@ -146,7 +146,7 @@ pub(super) async fn run(
     if let Err(stop) = claims.write(&inventory.content.sharing(&plan.shared())).await {
         writeln!(
             console.err()?,
-            "Warning: another project's --prune may delete objects of this one: {}",
+            "Warning: another project's --prune may delete this project's objects: {}",
             cause_of(stop)
         )?;
     }

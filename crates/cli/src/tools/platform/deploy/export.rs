@@ -14,12 +14,12 @@ use super::cluster::Cluster;
 use super::{kinds, report};
 
 pub(super) const NAME: OptionSpec =
-    OptionSpec::value("name", "NAME", "The name of the project. By default that of the folder.");
+    OptionSpec::value("name", "NAME", "The name of the project. Defaults to the name of the folder.");
 pub(super) const PREFIX: OptionSpec =
     OptionSpec::value("prefix", "TEXT", "Export only the objects whose names begin with this text.");
 pub(super) const FORCE: OptionSpec = OptionSpec::flag(
     "force",
-    "Replace the files of an earlier export. ottla.yaml and files with other names stay.",
+    "Replace the files of an earlier export. ottla.yaml and unrelated files are kept.",
 );
 
 pub(super) const SQL_FILE: &str = "views.sql";
@@ -149,7 +149,7 @@ pub(super) async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Res
         .any(|entry| !entry.file_name().as_encoded_bytes().starts_with(b"."));
     if is_used && !arguments.has(&FORCE) {
         return Err(anyhow!(
-            "{} is not empty; name another folder, or replace its files with --force",
+            "{} is not empty; specify another folder, or replace its files with --force",
             directory.display()
         )
         .into());
@@ -185,10 +185,11 @@ fn project_name(directory: &Path, given: Option<&str>) -> anyhow::Result<String>
     let keeps_name = directory.join(PROJECT_FILE).exists();
     ensure!(
         !keeps_name || given.is_none(),
-        "{PROJECT_FILE} exists, and has the name of the project; leave out --name"
+        "{PROJECT_FILE} already exists and sets the project name; omit --name"
     );
-    check_name(&name)
-        .or_else(|cause| if keeps_name { Ok(()) } else { Err(anyhow!("{cause}; choose one with --name")) })?;
+    check_name(&name).or_else(|cause| {
+        if keeps_name { Ok(()) } else { Err(anyhow!("{cause}; specify a name with --name")) }
+    })?;
     Ok(name)
 }
 
@@ -212,9 +213,9 @@ fn write_files(directory: &Path, name: &str, export: &mut Export<'_>) -> anyhow:
     let kept: Vec<&str> =
         export.incomplete.iter().copied().filter(|file| directory.join(file).exists()).collect();
     files.retain(|file, _| !kept.contains(&file.as_str()));
-    export
-        .notes
-        .extend(kept.iter().map(|file| format!("{file} stays as it is, since it would be incomplete")));
+    export.notes.extend(
+        kept.iter().map(|file| format!("{file} was not overwritten, because its export would be incomplete")),
+    );
 
     for (file, text) in &files {
         let path = directory.join(file);
@@ -245,7 +246,7 @@ fn write_summary(directory: &Path, export: &Export<'_>, console: &mut Console<'_
     if !export.secrets.is_empty() {
         writeln!(
             console.out(),
-            "The files have no secrets. To apply them to another cluster, set these environment variables:"
+            "The files do not contain secrets. To apply them to another cluster, set these environment variables:"
         )?;
     }
     for name in export.secrets.keys() {

@@ -16,7 +16,11 @@ const FILE_BYTES_MAX: u64 = 64 << 20;
 
 /// The text of each file that declares objects, by its path within the folder. Hidden files and folders are left out.
 pub(super) fn read(directory: &Path) -> anyhow::Result<BTreeMap<String, String>> {
-    ensure!(!directory.is_file(), "{} is a file; name the folder with ottla.yaml", directory.display());
+    ensure!(
+        !directory.is_file(),
+        "{} is a file; specify the folder that contains ottla.yaml",
+        directory.display()
+    );
 
     let mut files = BTreeMap::new();
     read_below(directory, "", &mut files)?;

@@ -32,7 +32,7 @@ const DIRECTORY: &[Operand] = &[Operand::required("DIR")];
 pub(crate) const ENVIRONMENT: OptionSpec = OptionSpec::value(
     "env",
     "NAME",
-    "Use the variables of this environment in ottla.yaml. By default those of the environment with the profile's name.",
+    "Use the variables of this environment in ottla.yaml. Defaults to the environment that has the same name as the profile.",
 );
 pub(crate) const VARIABLE: OptionSpec =
     OptionSpec::value("var", "NAME=VALUE", "Set a variable. Can be repeated.").repeated();
@@ -43,13 +43,15 @@ const ALLOW_DATA_LOSS: OptionSpec = OptionSpec::flag(
     "Allow changes that lose data, such as a shorter retention or the deletion of a topic.",
 );
 const OWNER: OptionSpec =
-    OptionSpec { description: "The team that owns the jobs for which the files name none.", ..TEAM };
+    OptionSpec { description: "The team that owns the jobs whose owner is not set in the files.", ..TEAM };
 
 pub(crate) const EXPORT: Tool = Tool {
     name: "export",
     script: None,
     summary: "Write the objects of a cluster to a folder.",
-    description: "Writes the topics, schemas, SQL objects, connectors, pipelines, webhooks, boards, teams, ACLs and quotas that you can see as YAML and SQL files. Secrets are replaced by references. Records are not exported; ottla backup copies those.",
+    description: "Writes the topics, schemas, SQL objects, connectors, pipelines, webhooks, boards, teams, ACLs \
+         and quotas that you can see as YAML and SQL files. Secrets are replaced by references. Records \
+         are not exported; use ottla backup for records.",
     syntax: Syntax::Operands {
         operands: DIRECTORY,
         options: &[
@@ -65,8 +67,11 @@ pub(crate) const EXPORT: Tool = Tool {
             CONSOLE,
         ],
         examples: &[
-            ("ottla export shop", "Everything, into the folder shop."),
-            ("ottla export fraud --prefix payments. --name payments.fraud", "Only the objects of one team."),
+            ("ottla export shop", "Exports all objects to the folder shop."),
+            (
+                "ottla export fraud --prefix payments. --name payments.fraud",
+                "Exports only the objects of one team.",
+            ),
         ],
     },
     run: Run::Async(|arguments, console| Box::pin(export::run(arguments, console))),
@@ -93,7 +98,10 @@ pub(crate) const DIFF: Tool = Tool {
             SQL_SERVER,
             CONSOLE,
         ],
-        examples: &[("ottla diff shop --profile production", "The changes for that cluster.")],
+        examples: &[(
+            "ottla diff shop --profile production",
+            "Shows the changes for the cluster of the profile production.",
+        )],
     },
     run: Run::Async(|arguments, console| Box::pin(deploy(arguments, Purpose::Compare, console))),
 };
@@ -120,7 +128,10 @@ pub(crate) const APPLY: Tool = Tool {
             CONSOLE,
         ],
         examples: &[
-            ("ottla apply shop", "To the node on this machine, or to the cluster of the current profile."),
+            (
+                "ottla apply shop",
+                "Applies the folder to the local node, or to the cluster of the current profile.",
+            ),
             (
                 "ottla apply shop --profile production --prune",
                 "Also deletes what was removed from the folder.",
@@ -143,7 +154,7 @@ async fn deploy(arguments: &Arguments, purpose: Purpose, console: &mut Console<'
 fn read_folder(directory: &Path, arguments: &Arguments) -> Result<Folder, Stop> {
     let assignment = |text: &str| {
         let (name, value) =
-            text.split_once('=').ok_or_else(|| Stop::Usage(format!("--var {text}: write NAME=VALUE.")))?;
+            text.split_once('=').ok_or_else(|| Stop::Usage(format!("--var {text}: expected NAME=VALUE.")))?;
         Ok((name.to_owned(), value.to_owned()))
     };
     let selection = Selection {

@@ -91,7 +91,7 @@ pub(super) fn write_notes(plan: &Plan<'_>, console: &mut Console<'_>) -> io::Res
     for key in &plan.ownership.doubtful {
         writeln!(
             console.err()?,
-            "Warning: an interrupted run may have created {key}; it is not in the folder, and --prune leaves it"
+            "Warning: an interrupted run may have created {key}; it is not in the folder, and --prune does not delete it"
         )?;
     }
     Ok(())
@@ -140,7 +140,7 @@ pub(super) fn refuse_losses(plan: &Plan<'_>) -> Result<(), Stop> {
 
     let count = counted(losing.len(), "change");
     Err(Stop::Message(format!(
-        "{}\nNothing was changed, since {count} would lose data. ottla apply --allow-data-loss confirms that.",
+        "{}\nNothing was changed, since {count} would lose data. To proceed, run ottla apply --allow-data-loss.",
         losing.join("\n")
     )))
 }

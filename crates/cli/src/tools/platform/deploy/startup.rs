@@ -17,7 +17,7 @@ use super::{deploy_folder, files, read_folder};
 pub(crate) const APPLY: OptionSpec = OptionSpec::value(
     "apply",
     "DIR",
-    "Apply this folder once the node runs, as ottla apply does. If that fails, the node stops.",
+    "Apply this folder after the node starts, as ottla apply does. If that fails, the node stops.",
 );
 
 /// A folder whose files are valid.

@@ -264,8 +264,11 @@ mod tests {
             ("create twilio -t a --public-url a.example", "must begin with https://"),
             ("create stripe -t a --verify-token x", "only for the preset meta"),
             ("create stripe -t a --max-bytes 0", "--max-bytes must be from 1 to 26214400."),
-            ("create a -t a --signature X-Sign", "--signature: \\\"X-Sign\\\" names no header"),
-            ("create a -t a --signature header:X --signed {url}", "so that the signature would fit any body"),
+            ("create a -t a --signature X-Sign", "--signature: \\\"X-Sign\\\" does not specify a header"),
+            (
+                "create a -t a --signature header:X --signed {url}",
+                "so the signature would be valid for any body",
+            ),
         ] {
             let said = settings_of(line).unwrap_err();
             assert!(said.contains(problem), "{line}: {said}");

@@ -20,7 +20,7 @@ pub(crate) fn decode(text: &str) -> Option<Result<File, InvalidSchema>> {
     let text = text.trim();
     let is_base64 = text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"+/=".contains(&byte));
     let bytes = STANDARD.decode(text).ok().filter(|_| is_base64)?;
-    let broken = || InvalidSchema::new("the text is base64, but no serialized FileDescriptorProto");
+    let broken = || InvalidSchema::new("the text is base64, but not a serialized FileDescriptorProto");
     Some(file(&bytes).ok_or_else(broken))
 }
 

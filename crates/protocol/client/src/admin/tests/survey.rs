@@ -46,7 +46,7 @@ async fn groups_without_a_coordinator_fail_at_once() {
     let (admin, began) = (surveyed().await, Instant::now());
     let (_, errors) = admin.list_groups(&GroupFilter::default()).await.unwrap();
     let errors: Vec<String> = errors.iter().map(ToString::to_string).collect();
-    assert_eq!(errors, ["BROKER_NOT_AVAILABLE: broker 2 does not answer"]);
+    assert_eq!(errors, ["BROKER_NOT_AVAILABLE: broker 2 does not respond"]);
     let group = ["g".into()];
     let described = admin.describe_groups(&group, false).await.remove("g").unwrap();
     assert_eq!(described.unwrap_err().code(), ErrorCode::CoordinatorNotAvailable);

@@ -506,7 +506,7 @@ fn partition_error(
         ErrorCode::CorruptMessage => Err(ConsumerError::Corrupt {
             partition,
             offset: position.offset,
-            reason: "the broker found it corrupt".to_owned(),
+            reason: "the broker reported corrupt data".to_owned(),
         }),
         other => Err(other.into()),
     }

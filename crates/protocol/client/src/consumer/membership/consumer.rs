@@ -314,8 +314,8 @@ impl ConsumerMember {
             code => {
                 self.failure = Some(match code {
                     ErrorCode::UnsupportedVersion => ClientError::Unsupported(format!(
-                        "the cluster does not offer what the member asks of group.protocol=consumer ({error}); set \
-                         group.protocol=classic until it is upgraded"
+                        "the cluster does not support the requested features of group.protocol=consumer \
+                         ({error}); set group.protocol=classic until it is upgraded"
                     )),
                     _ => error,
                 });

@@ -61,10 +61,7 @@ async fn record_just_below_request_limit_is_sent() {
     let line = |length| "v".repeat(length);
     producer.send(&to(0, &line(1_048_489))).await.unwrap().done().await.unwrap();
     let error = producer.send(&to(0, &line(1_048_490))).await.unwrap_err();
-    assert_eq!(
-        error.to_string(),
-        "the record takes 1048577 bytes, more than max.request.size, which is 1048576"
-    );
+    assert_eq!(error.to_string(), "the record is 1048577 bytes, which exceeds max.request.size (1048576)");
 }
 
 #[tokio::test(start_paused = true)]

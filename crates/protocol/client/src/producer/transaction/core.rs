@@ -238,7 +238,9 @@ impl Core {
             return Err(self.wrong_state(operation));
         }
         if self.offsets.len() >= PENDING_OFFSETS_MAX {
-            let error = format!("{PENDING_OFFSETS_MAX} calls of {operation} are under way, wait for them");
+            let error = format!(
+                "{PENDING_OFFSETS_MAX} calls of {operation} are in progress; wait for them to complete"
+            );
             return Err(TransactionError::Invalid(error));
         }
         let completion = Completion::new();
@@ -347,7 +349,7 @@ impl Core {
     fn abortable(&mut self, cause: Cause) {
         let error = TransactionError::Abortable(cause);
         if self.state == State::Aborting {
-            tracing::debug!(%error, "failed while the transaction is being aborted");
+            tracing::debug!(%error, "a request failed while the transaction was being aborted");
             self.fail_offsets(&error);
             return;
         }

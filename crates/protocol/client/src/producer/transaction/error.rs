@@ -21,7 +21,7 @@ pub enum TransactionError {
         state: String,
     },
     /// An earlier operation has timed out and must be called again until it completes.
-    #[error("{operation} is not possible before {pending}, which timed out, is called again and done")]
+    #[error("{operation} is not possible before {pending}, which timed out, is called again and completes")]
     Pending {
         /// The requested operation.
         operation: TransactionOperation,
@@ -48,7 +48,7 @@ pub enum TransactionError {
     #[error("init_transactions failed: {0}")]
     NotInitialized(Cause),
     /// Another producer uses the same transactional id now. This one must be closed.
-    #[error("another producer with transactional.id {transactional_id} has taken over")]
+    #[error("another producer with transactional.id {transactional_id} has fenced this producer")]
     Fenced {
         /// Their transactional id.
         transactional_id: String,

@@ -203,7 +203,7 @@ impl Transactions {
     ) -> Result<(), TransactionError> {
         if group.generation_id > 0 && group.member_id.is_empty() {
             let generation = group.generation_id;
-            let error = format!("group metadata of generation {generation} without a member id cannot be");
+            let error = format!("group metadata of generation {generation} requires a member id");
             return Err(TransactionError::Invalid(error));
         }
         if offsets.is_empty() {

@@ -291,7 +291,7 @@ fn fencing_is_fatal() {
         core.answer(&request, Err(code));
         assert_eq!(
             result_of(&done).unwrap_err().to_string(),
-            "another producer with transactional.id id has taken over"
+            "another producer with transactional.id id has fenced this producer"
         );
         for error in [core.0.begin().unwrap_err(), core.0.begin_end(false, None).unwrap_err()] {
             assert!(matches!(error, TransactionError::Fenced { .. }), "{error}");
@@ -356,7 +356,7 @@ fn timed_out_operation_must_be_repeated() {
     let pending = core.0.begin().unwrap_err();
     assert_eq!(
         pending.to_string(),
-        "begin_transaction is not possible before init_transactions, which timed out, is called again and done"
+        "begin_transaction is not possible before init_transactions, which timed out, is called again and completes"
     );
     let request = core.sends(false);
     core.answer(&request, Ok(Reply::Initialized(identity(0))));

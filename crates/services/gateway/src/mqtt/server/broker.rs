@@ -153,7 +153,7 @@ impl Broker {
             for topic in std::mem::take(&mut missing) {
                 let Err(error) = self.create_topic(topic).await else { continue };
                 if !*self.has_topics.borrow() {
-                    tracing::warn!(%error, topic, "the topic of ottla.mqtt.topics cannot be created");
+                    tracing::warn!(%error, topic, "a topic in ottla.mqtt.topics cannot be created");
                 }
                 is_settled &= !error.is_retriable();
                 // The cluster may have too few brokers so far.
@@ -252,8 +252,8 @@ impl Broker {
     pub(super) fn report_removed(&self, reader: &str, topic: &str, partition: i32, offsets: &Range<i64>) {
         self.skipped.fetch_add(offsets.end.abs_diff(offsets.start), Ordering::Relaxed);
         self.warn(&format_args!(
-            "{reader} misses the offsets {} to {} of {topic}-{partition}, which retention or a deletion has removed; raise the \
-             topic's retention.ms or retention.bytes to keep messages for longer",
+            "{reader} missed the offsets {} to {} of {topic}-{partition}, which retention or a deletion \
+             has removed; raise the topic's retention.ms or retention.bytes to keep messages for longer",
             offsets.start,
             offsets.end - 1
         ));

@@ -159,7 +159,7 @@ impl Reader {
                 Err(error) => {
                     let (client, topic) = (&self.client_id, &self.behind.hub.topic);
                     self.broker.warn(&format_args!(
-                        "the client {client} waits for its earlier messages of {topic}: {error}"
+                        "the client {client} waits for its backlog from {topic}, which cannot be read: {error}"
                     ));
                     sleep(PAUSE).await;
                 }
@@ -439,7 +439,7 @@ impl Reader {
             client_id = &*self.client_id,
             topic,
             skipped,
-            "the messages for an MQTT client that was away exceed ottla.mqtt.offline.bytes; records are skipped"
+            "the messages for an offline MQTT client exceed ottla.mqtt.offline.bytes; records are skipped"
         );
         self.drop_repeats(|_, _| true);
         true

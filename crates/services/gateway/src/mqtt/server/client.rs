@@ -292,7 +292,7 @@ impl Client {
                     format!("a message cannot be stored at the moment{cause}")
                 }
                 Reason::NotAuthorized => {
-                    "a message was refused: an ACL or ottla.mqtt.topics closes its topic to this client"
+                    "a message was refused: an ACL or ottla.mqtt.topics denies this client access to its topic"
                         .to_owned()
                 }
                 reason => {
@@ -381,7 +381,7 @@ impl Client {
             if self.broker.cluster.memory().reads().is_exhausted() {
                 self.state.disconnect(
                     Reason::ServerBusy,
-                    "the client acknowledges nothing while others wait for memory",
+                    "the client is not acknowledging messages while other clients wait for memory",
                 );
             }
             return;
@@ -412,7 +412,7 @@ impl Client {
             biased;
             () = closed(&mut self.kept) => {
                 self.kept = None;
-                self.state.disconnect(Reason::SessionTakenOver, "another connection has the client's name");
+                self.state.disconnect(Reason::SessionTakenOver, "another connection has taken over this client id");
             }
             cause = &mut self.login_end => {
                 self.login_end = Box::pin(pending());

@@ -33,13 +33,13 @@ impl Credentials<'_> {
         };
         let wrong = |message| fault(Reason::BadUserNameOrPassword, message);
         caller.map_err(|error| match error {
-            LoginError::Busy => fault(Reason::ServerBusy, "too many clients log in"),
+            LoginError::Busy => fault(Reason::ServerBusy, "too many clients are logging in"),
             LoginError::NoDirectory => fault(Reason::ServerBusy, &error.to_string()),
             LoginError::WrongCertificate(_) => fault(Reason::NotAuthorized, &error.to_string()),
             _ if rules.takes_tokens => wrong(
-                "user or password is wrong; log in with a user of Kafka, or a bearer token as the password",
+                "user or password is wrong; log in with a Kafka user, or a bearer token as the password",
             ),
-            _ if rules.takes_passwords => wrong("user or password is wrong; log in with a user of Kafka"),
+            _ if rules.takes_passwords => wrong("user or password is wrong; log in with a Kafka user"),
             _ => fault(Reason::NotAuthorized, &error.to_string()),
         })
     }

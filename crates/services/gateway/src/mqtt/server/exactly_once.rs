@@ -176,9 +176,9 @@ impl Writer {
         match broker.clients.transactional_producer(&self.transactional_id) {
             Ok(producer) => match producer.init_transactions().await {
                 Ok(()) => self.producer = Some(producer),
-                Err(error) => tracing::warn!(%error, "messages of QoS 2 cannot be stored at the moment"),
+                Err(error) => tracing::warn!(%error, "QoS 2 messages cannot be stored at the moment"),
             },
-            Err(error) => tracing::error!(%error, "there are no messages of QoS 2"),
+            Err(error) => tracing::error!(%error, "cannot create the producer for QoS 2 messages"),
         }
         self.producer.is_some()
     }
@@ -201,7 +201,7 @@ impl Writer {
 
 async fn store_with(producer: &Producer, batch: &[Request]) -> Result<Vec<Option<Delivery>>, Failure> {
     let unknown = |error: TransactionError| {
-        tracing::warn!(%error, "messages of QoS 2 are not stored");
+        tracing::warn!(%error, "the transaction for QoS 2 messages failed");
         Failure::Unknown
     };
     producer.begin_transaction().map_err(unknown)?;

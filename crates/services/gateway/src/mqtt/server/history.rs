@@ -269,7 +269,7 @@ impl PartitionReader {
                 }
                 Err(error) => {
                     self.broker.warn(&format_args!(
-                        "clients wait for their earlier messages of {}: {error}",
+                        "cannot read the backlog of {} for waiting clients: {error}",
                         self.partition
                     ));
                     self.consumer = None;

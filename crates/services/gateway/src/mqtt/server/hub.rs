@@ -327,7 +327,7 @@ async fn follow(broker: Arc<Broker>, hub: Arc<Hub>) {
             Err(error) => Some(error.to_string()),
         };
         if let Some(error) = problem.as_ref().filter(|_| problem != last_problem) {
-            tracing::warn!(%error, topic = &*hub.topic, "MQTT clients get no messages of this topic at the moment");
+            tracing::warn!(%error, topic = &*hub.topic, "cannot deliver messages from this topic to MQTT clients at the moment");
         }
         if broker.end_unused(&hub) {
             return;

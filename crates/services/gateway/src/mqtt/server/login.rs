@@ -30,7 +30,7 @@ impl Client {
         if self.counted.is_surplus {
             return Err(fault(
                 Reason::ServerBusy,
-                "the node has as many clients as ottla.mqtt.connections allows",
+                "the node has reached the client limit ottla.mqtt.connections",
             ));
         }
         let (logins, certificate) = (&self.broker.logins, self.certificate.take());
@@ -54,7 +54,10 @@ impl Client {
                 let kafka_topic = kafka_topic
                     .filter(|topic| device.may(&self.broker, AclOperation::Write, topic))
                     .ok_or_else(|| {
-                        fault(Reason::NotAuthorized, "the client may not publish to the topic of its will")
+                        fault(
+                            Reason::NotAuthorized,
+                            "the client may not publish to the topic of its will message",
+                        )
                     })?;
                 Some((kafka_topic, will))
             }

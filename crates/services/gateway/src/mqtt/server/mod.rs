@@ -75,7 +75,7 @@ impl Service for MqttConfig {
             let broker = Broker::start(self, listener.address().ip(), clients, stopped.clone());
             let serve = |socket, address| Client::serve(Arc::clone(&broker), socket, address);
             if let Err(error) = listener.serve_each(serve, stopped.clone()).await {
-                tracing::error!(%error, "the listener for MQTT has stopped");
+                tracing::error!(%error, "the MQTT listener has stopped");
                 let _ = stopped.wait_for(|stopped| *stopped).await;
             }
             broker.until_idle(CLOSE_TIMEOUT).await;

@@ -90,7 +90,7 @@ impl Broker {
                 Ok(None) if Instant::now() < deadline => sleep(MOVE_PAUSE).await,
                 Err(error) if !error.is_retriable() => {
                     break Verdict::Refused(format!(
-                        "{RETAINED_TOPIC} cannot get the topic's {PLACEMENT}: {error}"
+                        "cannot apply the topic's {PLACEMENT} to {RETAINED_TOPIC}: {error}"
                     ));
                 }
                 _ => return,
@@ -111,8 +111,8 @@ impl Broker {
         let shared = needed.intersection(&found);
         if shared.is_nowhere() {
             return Ok(Some(Verdict::Refused(format!(
-                "they must stay in {needed}, and {RETAINED_TOPIC}, which has all retained messages, must stay in {found}; let the \
-                 {PLACEMENT} of both share a rack"
+                "they must stay in {needed}, and {RETAINED_TOPIC}, which stores all retained messages, \
+                 must stay in {found}; change {PLACEMENT} so that both topics have a rack in common"
             ))));
         }
         let with_fenced = DescribeClusterOptions { include_fenced_brokers: true, ..Default::default() };
@@ -128,8 +128,8 @@ impl Broker {
         }
         let Some(target) = target else {
             return Ok(Some(Verdict::Refused(format!(
-                "they must stay in {shared}, which has too few brokers for the {} replicas of {RETAINED_TOPIC}; start more brokers \
-                 there, or reassign that topic to fewer",
+                "they must stay in {shared}, which has too few brokers for the {} replicas of \
+                 {RETAINED_TOPIC}; start more brokers there, or reassign that topic to fewer replicas",
                 replicas.len()
             ))));
         };

@@ -216,7 +216,7 @@ impl Broker {
         let ends = topic.send(&self.clients.producer, &[(key.as_bytes(), value.map(str::as_bytes))]).await;
         match ends.map_err(|error| error.to_string())?[..] {
             [end] if topic.has_read(&[end]).await => Ok(end - 1),
-            _ => Err(format!("{SESSIONS_TOPIC} is not read yet")),
+            _ => Err(format!("{SESSIONS_TOPIC} has not been loaded yet")),
         }
     }
 
@@ -294,7 +294,7 @@ impl Broker {
             if let Err(error) = &stored
                 && !*stopped.borrow()
             {
-                tracing::warn!(%error, "a session of MQTT cannot be stored");
+                tracing::warn!(%error, "an MQTT session cannot be stored");
             }
             stored.is_ok()
         })

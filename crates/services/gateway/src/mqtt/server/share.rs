@@ -176,7 +176,7 @@ impl Member {
     }
 
     async fn wait_after(&self, error: &ConsumerError) {
-        tracing::warn!(%error, filter = self.filter.as_str(), "a shared subscription of MQTT waits");
+        tracing::warn!(%error, filter = self.filter.as_str(), "a shared MQTT subscription failed; retrying");
         sleep(PAUSE).await;
     }
 
@@ -239,7 +239,7 @@ impl Member {
             let _ = consumer.acknowledge_offset(&partition, offset, AcknowledgeType::Release);
         }
         if let Err(error) = consumer.close().await {
-            tracing::debug!(%error, "a client's shared messages wait until their locks expire");
+            tracing::debug!(%error, "cannot release a client's shared messages; they are redelivered when their locks expire");
         }
     }
 }

@@ -13,7 +13,7 @@ use crate::mqtt::StoredSession;
 
 /// The refusal of a filter whose messages are all closed to the client.
 pub(super) fn no_readable_topic() -> Fault {
-    let message = "an ACL or ottla.mqtt.topics closes its topics to this client".to_owned();
+    let message = "an ACL or ottla.mqtt.topics denies this client access to its topics".to_owned();
     Fault { reason: Reason::NotAuthorized, message }
 }
 

@@ -68,7 +68,7 @@ impl Broker {
         if reason == TRY_AGAIN && self.sessions.state(claim) == ClaimState::Newest {
             return false;
         }
-        tracing::warn!(client_id = &*claim.client, "MQTT: the will of a client was not stored: {reason}");
+        tracing::warn!(client_id = &*claim.client, "MQTT: a client's will message was not stored: {reason}");
         true
     }
 

@@ -92,7 +92,9 @@ impl Frames {
             }
             match frame.opcode {
                 CLOSE if frame.control.len() == 1 => {
-                    return Err(Close::protocol_error("WebSocket: a close frame has half a code"));
+                    return Err(Close::protocol_error(
+                        "WebSocket: a close frame has an incomplete status code",
+                    ));
                 }
                 CLOSE => return Err(Close::NORMAL),
                 PING => {
@@ -115,13 +117,15 @@ impl Frames {
             TEXT => {
                 return Err(Close {
                     code: 1003,
-                    problem: Some("WebSocket: MQTT needs binary frames, not text"),
+                    problem: Some("WebSocket: MQTT requires binary frames, not text"),
                 });
             }
-            BINARY => self.is_in_message.then_some("WebSocket: a message begins within another"),
-            CONTINUATION => (!self.is_in_message).then_some("WebSocket: a frame continues no message"),
+            BINARY => self
+                .is_in_message
+                .then_some("WebSocket: a new message began before the previous message ended"),
+            CONTINUATION => (!self.is_in_message).then_some("WebSocket: unexpected continuation frame"),
             CLOSE | PING | PONG => (!is_final || short_length > SHORT_MAX)
-                .then_some("WebSocket: a control frame is split or too long"),
+                .then_some("WebSocket: a control frame is fragmented or too long"),
             _ => Some("WebSocket: a frame has an unknown opcode"),
         };
         if let Some(problem) = problem {

@@ -65,21 +65,22 @@ fn accept(request: &str, origins: &Origins) -> Result<String, Refusal> {
     let bad = |problem| Refusal::new("400 Bad Request", problem);
     let (line, headers) = request.split_once("\r\n").unwrap_or((request, ""));
     if !line.starts_with("GET ") || !line.ends_with(" HTTP/1.1") {
-        return Err(bad("the request must be a GET of HTTP/1.1"));
+        return Err(bad("the request must be an HTTP/1.1 GET"));
     }
     let header = |name| values(headers, name).next();
     let tokens = |name| values(headers, name).flat_map(|value| value.split(',')).map(str::trim);
     let has_token = |name, wanted: &str| tokens(name).any(|token| token.eq_ignore_ascii_case(wanted));
     if !has_token("upgrade", "websocket") || !has_token("connection", "upgrade") {
         return Err(bad(
-            "this port has MQTT, also over WebSocket, but no web pages; a proxy must pass on Upgrade and Connection",
+            "this port serves MQTT and MQTT over WebSocket, not web pages; a proxy must forward the \
+             Upgrade and Connection headers",
         ));
     }
     if header("sec-websocket-version") != Some("13") {
         return Err(Refusal::new("426 Upgrade Required", "only version 13 is supported"));
     }
     origins.check(&Caller {
-        host: header("host").ok_or_else(|| bad("the request has no header Host"))?,
+        host: header("host").ok_or_else(|| bad("the request has no Host header"))?,
         origin: header("origin"),
         is_browser: header("user-agent").is_some_and(|agent| agent.starts_with("Mozilla/")),
     })?;
@@ -87,7 +88,7 @@ fn accept(request: &str, origins: &Origins) -> Result<String, Refusal> {
         .filter(|key| BASE64_STANDARD.decode(key).is_ok_and(|key| key.len() == 16));
     let key = key.ok_or_else(|| bad("Sec-WebSocket-Key must be 16 bytes in Base64"))?;
     let subprotocol = tokens("sec-websocket-protocol").find(|name| SUBPROTOCOLS.contains(name));
-    let subprotocol = subprotocol.ok_or_else(|| bad("the client must ask for the subprotocol mqtt"))?;
+    let subprotocol = subprotocol.ok_or_else(|| bad("the client must request the subprotocol mqtt"))?;
     let hash = digest::digest(&digest::SHA1_FOR_LEGACY_USE_ONLY, format!("{key}{KEY_SUFFIX}").as_bytes());
     Ok(format!(
         "HTTP/1.1 101 Switching Protocols\r\nUpgrade: websocket\r\nConnection: Upgrade\r\nSec-WebSocket-Accept: {}\r\n\

@@ -42,8 +42,10 @@ impl Origins {
     pub(super) fn check(&self, caller: &Caller<'_>) -> Result<(), Refusal> {
         let Caller { host, origin, is_browser } = *caller;
         if self.access == Access::ThisMachine && !is_this_machine(host) {
-            let problem =
-                format!("MQTT is for this machine alone: connect to localhost, not to {:?}", cut(host));
+            let problem = format!(
+                "this MQTT listener accepts only local connections: connect to localhost, not to {:?}",
+                cut(host)
+            );
             return Err(Refusal::new("421 Misdirected Request", &problem));
         }
         let Some(origin) = origin else { return Ok(()) };
@@ -53,11 +55,8 @@ impl Origins {
         if is_own_origin(origin, host) && !may_be_rebound || self.allowed.allows(origin) {
             return Ok(());
         }
-        let problem = format!(
-            "the page {:?} is refused; {} names the pages that may connect",
-            cut(origin),
-            self.allowed.key
-        );
+        let problem =
+            format!("the origin {:?} is refused; add it to {} to allow it", cut(origin), self.allowed.key);
         Err(Refusal::new("403 Forbidden", &problem))
     }
 }

@@ -197,8 +197,10 @@ impl Incoming<'_> {
         }
         let read = self.proxy.bodies.read(body, BODY_BYTES_MAX, BODY_TIMEOUT).await;
         read.map_err(|refusal| match &refusal {
-            Refusal::TooLong(bytes) => RestError::new(413, format!("The body has more than {bytes} bytes")),
-            Refusal::Busy => RestError::new(503, "Too many requests are under way"),
+            Refusal::TooLong(bytes) => {
+                RestError::new(413, format!("The body exceeds the maximum of {bytes} bytes"))
+            }
+            Refusal::Busy => RestError::new(503, "Too many requests are in progress"),
             _ => RestError::new(400, refusal.to_string()),
         })
     }

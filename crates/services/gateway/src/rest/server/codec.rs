@@ -77,7 +77,7 @@ impl Part {
 
 impl Codec {
     fn schemas(&self) -> Result<&Schemas, RestError> {
-        let problem = "This node has no schema registry; ottla.registry.listener gives it one";
+        let problem = "This node has no schema registry; set ottla.registry.listener to enable it";
         self.schemas.as_ref().ok_or_else(|| RestError::new(RestError::REGISTRY, problem))
     }
 
@@ -236,7 +236,7 @@ pub(super) fn bytes_of(
         let code = if part == Part::Key { RestError::KEY_SCHEMA } else { RestError::VALUE_SCHEMA };
         let (name, format) = (part.name(), format.name());
         let problem = format!(
-            "Format {format} needs {name}_schema or {name}_schema_id, as record {index} has a {name}"
+            "Format {format} requires {name}_schema or {name}_schema_id, as record {index} has a {name}"
         );
         return Err(RestError::new(code, problem));
     };

@@ -171,7 +171,7 @@ impl Proxy {
         let (proxy, topic) = (Arc::clone(self), topic.to_owned());
         tokio::spawn(async move {
             if let Err(error) = feed(&proxy, &topic, &sender, &ends_sender).await {
-                tracing::debug!(%error, topic, "its streams end, and browsers connect again");
+                tracing::debug!(%error, topic, "cannot read the topic; its streams are closed, and browsers will reconnect");
                 proxy.feeds.0.lock().remove(&topic);
             }
         });

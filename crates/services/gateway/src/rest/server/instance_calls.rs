@@ -298,7 +298,7 @@ fn limits(query: &str, settings: &InstanceSettings) -> Result<Limits, RestError>
     };
     for (name, value) in form_fields(query.as_bytes()) {
         let number = || {
-            let problem = || RestError::new(400, format!("{name}={value} is wrong: it must be a number"));
+            let problem = || RestError::new(400, format!("{name}={value} is invalid: it must be a number"));
             value.parse::<u32>().map_err(|_| problem())
         };
         match name.as_str() {
@@ -320,7 +320,8 @@ async fn records(
     let format = instance.settings.format;
     if let Some(other) = accepted.format.filter(|other| *other != format) {
         let (format, other) = (format.name(), other.name());
-        let problem = format!("The consumer instance reads {format}, and the request accepts {other}");
+        let problem =
+            format!("The consumer instance uses the format {format}, but the request accepts {other}");
         return Err(RestError::new(RestError::FORMAT, problem));
     }
     let (sender, answer) = oneshot::channel();

@@ -110,7 +110,9 @@ impl Instances {
             return Err(Instance::taken(&instance.name));
         }
         if instances.len() >= COUNT_MAX {
-            let problem = format!("This node has {COUNT_MAX} consumer instances; delete those that are done");
+            let problem = format!(
+                "This node has reached the limit of {COUNT_MAX} consumer instances; delete unused instances"
+            );
             return Err(RestError::new(503, problem));
         }
         instances.insert(instance.name.clone(), Arc::clone(&instance));

@@ -296,7 +296,7 @@ pub(super) async fn forward(
                 peers.places.lock().remove(name);
                 tracing::debug!(%error, node = id, "a request could not be forwarded");
                 let problem = format!(
-                    "Consumer instance not found: node {id}, which had it, does not answer; create it again"
+                    "Consumer instance not found: node {id}, which hosted it, does not respond; create it again"
                 );
                 RestError::new(RestError::INSTANCE, problem)
             })?;

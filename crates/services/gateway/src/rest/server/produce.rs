@@ -120,7 +120,7 @@ fn to_json(result: &Result<RecordMetadata, ProduceError>) -> Value {
         }
         Err(error) => {
             let code = if error.code().is_retriable() { 2 } else { 1 };
-            let doubt = if may_be_stored(error) { "; the record may be stored all the same" } else { "" };
+            let doubt = if may_be_stored(error) { "; the record may still have been stored" } else { "" };
             json!({"partition": null, "offset": null, "error_code": code, "error": format!("{error}{doubt}")})
         }
     }

@@ -67,7 +67,7 @@ impl Proxy {
         let logins = &self.context.logins;
         logins.of_request(&head.headers, &head.extensions).await.map_err(|error| match error {
             LoginError::Missing(_) if logins.rules().takes_passwords && !logins.rules().takes_tokens => {
-                RestError::new(RestError::LOGIN, "Log in with a user of Kafka by HTTP's Basic scheme")
+                RestError::new(RestError::LOGIN, "Log in as a Kafka user with HTTP Basic authentication")
             }
             error => RestError::from(&error),
         })

@@ -95,7 +95,7 @@ pub(super) async fn open(
     let settings =
         StreamSettings::read(incoming.head.uri.query().unwrap_or_default(), last_event_id, proxy.stars)?;
     let place = Arc::clone(&proxy.streams).try_acquire_owned();
-    let place = place.map_err(|_| RestError::new(503, "This node has no room for more streams"))?;
+    let place = place.map_err(|_| RestError::new(503, "This node has reached its limit of streams"))?;
     let begun = match proxy.partition_count(&topic).await {
         Ok(_) => begin(proxy, caller, topic, settings, place).await.map_err(RestError::from),
         Err(error) => Err(error),
@@ -208,7 +208,7 @@ impl Stream {
                 return Some(position_text(&self.positions));
             }
             if let Err(error) = self.read().await {
-                tracing::debug!(%error, topic = self.topic, "a stream ends, and its browser connects again");
+                tracing::debug!(%error, topic = self.topic, "a stream was closed; the browser will reconnect");
                 self.has_failed = true;
                 return self.position_in_new_topic().await;
             }

@@ -18,7 +18,7 @@ pub(super) fn issue(proxy: &Proxy, login: Login, body: &Value) -> Result<Value, 
     topics.iter().try_for_each(|topic| proxy.check(&login.caller, AclOperation::Read, topic))?;
     let text = ticket_text(proxy.peers.node_id, &random_text::<16>());
     if !proxy.tickets.lock().insert(text.clone(), login, topics, now_ms()) {
-        return Err(RestError::new(503, "Too many tickets are unused; each is good for a minute"));
+        return Err(RestError::new(503, "Too many tickets are unused; each ticket expires after a minute"));
     }
     Ok(json!({"ticket": text, "expires_in": TICKET_SECONDS}))
 }
@@ -37,8 +37,8 @@ pub(super) async fn login(incoming: &Incoming<'_>, topic: &str) -> Result<Login,
 }
 
 fn wrong_ticket() -> RestError {
-    let problem =
-        "The ticket is used, older than a minute, or for other topics; POST /stream/tickets gives a new one";
+    let problem = "The ticket was already used, is older than a minute, or is for other topics; request a new \
+         ticket with POST /stream/tickets";
     RestError::new(RestError::LOGIN, problem)
 }
 

@@ -12,7 +12,7 @@ pub struct Positions(BTreeMap<i32, i64>);
 
 /// A text that is no position.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("a position is PARTITION:OFFSET, separated by commas")]
+#[error("expected positions as PARTITION:OFFSET, separated by commas")]
 pub struct ParsePositionsError;
 
 /// What to do with records of the shared reader.

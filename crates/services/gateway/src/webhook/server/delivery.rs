@@ -87,7 +87,7 @@ async fn wait(outcome: oneshot::Receiver<Result<(), Refusal>>, deadline: Instant
     match timeout_at(deadline, outcome).await {
         Ok(Ok(result)) => result,
         Ok(Err(_)) => Err(Refusal::NotStored("the node is stopping".to_owned())),
-        Err(_) => Err(Refusal::NotStored("Kafka has not acknowledged it while the sender waits".to_owned())),
+        Err(_) => Err(Refusal::NotStored("timed out waiting for Kafka to acknowledge the record".to_owned())),
     }
 }
 

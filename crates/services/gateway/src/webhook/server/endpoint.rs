@@ -102,7 +102,7 @@ fn read(place: &Place) -> Result<Vec<String>, String> {
         Place::Variable(name) => {
             vec![
                 std::env::var(name)
-                    .map_err(|_| format!("the environment of the node has no variable {name}"))?,
+                    .map_err(|_| format!("the environment variable {name} is not set on the node"))?,
             ]
         }
         Place::File(path) => read_file(path).map_err(|error| format!("{path} cannot be read: {error}"))?,
@@ -149,12 +149,12 @@ mod tests {
             secrets(vec![(here("a"), Some(1001)), (here("b"), Some(1000)), (package, None)]),
             Ok(vec!["a".to_owned(), "ottla-gateway".to_owned()])
         );
-        let prefix = "this node has no secret for it: ";
+        let prefix = "this node cannot read the webhook's secret: ";
         for (place, problem) in [
             (here("\n"), "it is empty"),
             (
                 Place::Variable("NO_SUCH_NAME".to_owned()),
-                "the environment of the node has no variable NO_SUCH_NAME",
+                "the environment variable NO_SUCH_NAME is not set on the node",
             ),
             (Place::File("/dev/null".to_owned()), "/dev/null cannot be read: it is not a file"),
         ] {

@@ -164,7 +164,9 @@ async fn change(context: &ServiceContext, caller: &Caller, name: &str, body: Opt
         }
         if settings.secrets.iter().any(|secret| !matches!(secret.place, Place::Here(_))) {
             let only = |denied| {
-                forbidden(format!("files and variables of the node are for administrators: {denied}"))
+                forbidden(format!(
+                    "only administrators may use the node's files and environment variables as secrets: {denied}"
+                ))
             };
             cluster.require_administrator(caller).map_err(only)?;
         }

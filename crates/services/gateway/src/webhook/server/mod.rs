@@ -75,7 +75,7 @@ impl Service for WebhookConfig {
             tokio::spawn(reports::write(Arc::clone(&webhooks)));
             let routes = Router::new().fallback(answer::answer).with_state(Arc::clone(&webhooks));
             if let Err(error) = listener.answer(context.counted(routes), stopped.clone()).await {
-                tracing::error!(%error, "the listener for webhooks has stopped");
+                tracing::error!(%error, "the webhook listener has stopped");
                 let _ = stopped.wait_for(|stopped| *stopped).await;
             }
             reports::withdraw_listener(&webhooks).await;

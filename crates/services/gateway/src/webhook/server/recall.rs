@@ -32,7 +32,7 @@ pub(super) async fn recall(webhooks: Arc<Webhooks>, endpoint: Arc<Endpoint>) {
         && !is_missing(&error)
     {
         let webhook = &endpoint.settings.name;
-        tracing::warn!(%error, webhook, "repeats of earlier events may be stored again");
+        tracing::warn!(%error, webhook, "cannot load the ids of earlier events; duplicates may be stored");
     }
     endpoint.memory.is_recalled.send_replace(true);
 }

@@ -39,7 +39,7 @@ pub(super) async fn write(webhooks: Arc<Webhooks>) {
             let key = TopicKey::Journal(endpoint.settings.name.clone(), webhooks.node_id);
             let journal = endpoint.memory.journal.lock().to_json().to_string();
             if let Err(error) = put(&webhooks, &key, Some(&journal)).await {
-                tracing::debug!(%error, webhook = endpoint.settings.name, "its journal cannot be written");
+                tracing::debug!(%error, webhook = endpoint.settings.name, "cannot write the webhook's journal");
             }
         }
         tokio::time::sleep(PAUSES.after(in_a_row)).await;
@@ -50,7 +50,7 @@ pub(super) async fn write(webhooks: Arc<Webhooks>) {
 pub(super) async fn announce_listener(webhooks: Arc<Webhooks>, url: String) {
     let value = json!({ "url": url }).to_string();
     if let Err(error) = put(&webhooks, &TopicKey::Listener(webhooks.node_id), Some(&value)).await {
-        tracing::warn!(%error, "tools do not find the listener for webhooks");
+        tracing::warn!(%error, "cannot publish the address of the webhook listener; command-line tools will not find it");
     }
 }
 

@@ -50,7 +50,7 @@ fn apply(webhooks: &Arc<Webhooks>, record: &ConsumerRecord<'_>, journals: Option
         (Some(TopicKey::Settings(name)), Some(value)) => match read(webhooks, &name, value) {
             Ok(settings) => put(webhooks, settings),
             Err(error) => {
-                tracing::warn!(webhook = name, %error, "the webhook is off: its settings cannot be read");
+                tracing::warn!(webhook = name, %error, "the webhook is disabled: its settings cannot be read");
                 webhooks.endpoints.write().remove(&name);
             }
         },

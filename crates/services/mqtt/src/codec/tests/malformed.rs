@@ -17,11 +17,16 @@ fn check(version: Version, bytes: &[u8], reason: Reason, message: &str) {
 
 #[test]
 fn outer_form() {
-    check(V5, b"\x00\x00", MalformedPacket, "no packet begins with 0x00");
-    check(V3, b"\xf0\x00", MalformedPacket, "no packet begins with 0xf0");
+    check(V5, b"\x00\x00", MalformedPacket, "invalid first byte of a packet: 0x00");
+    check(V3, b"\xf0\x00", MalformedPacket, "invalid first byte of a packet: 0xf0");
     check(V5, b"GET / HTTP/1.1\r\n", MalformedPacket, "PUBACK: has the wrong flags 0b0111");
     check(V5, b"\x80\x05\0\x01\0\0\0", MalformedPacket, "SUBSCRIBE: has the wrong flags 0b0000");
-    check(V5, b"\xc0\x80\x00", MalformedPacket, "PINGREQ: the length has more bytes than it needs");
+    check(
+        V5,
+        b"\xc0\x80\x00",
+        MalformedPacket,
+        "PINGREQ: the length is not encoded in the minimum number of bytes",
+    );
     check(V5, b"\xc0\xff\xff\xff\xff", MalformedPacket, "PINGREQ: the length has more than four bytes");
     check(V5, b"\xc0\x01a", MalformedPacket, "PINGREQ: 1 bytes too many");
 }
@@ -36,7 +41,7 @@ fn connect() {
     check(V3, b"\x10\x0c\0\x04MQTT\x04\x0a\0\0\0\0", MalformedPacket, message);
     let message = "CONNECT: has a password, but no user name, which needs version 5";
     check(V3, b"\x10\x0e\0\x04MQTT\x04\x42\0\0\0\0\0\0", MalformedPacket, message);
-    check(V3, b"\x10\x0c\0\x04MQTT\x04\x1e\0\0\0\0", MalformedPacket, "CONNECT: will: there is no QoS 3");
+    check(V3, b"\x10\x0c\0\x04MQTT\x04\x1e\0\0\0\0", MalformedPacket, "CONNECT: will: QoS 3 is not valid");
     check(
         V3,
         b"\x10\x0e\0\x04MQTT\x04\x02\0\0\0\x02\xc3\x28",
@@ -53,21 +58,21 @@ fn connect() {
 
 #[test]
 fn publish() {
-    check(V5, b"\x36\x06\0\x01a\0\x01\0", MalformedPacket, "PUBLISH: there is no QoS 3");
-    check(
-        V5,
-        b"\x38\x04\0\x01a\0",
-        MalformedPacket,
-        "PUBLISH: is marked as repeated, which needs QoS 1 or 2",
-    );
+    check(V5, b"\x36\x06\0\x01a\0\x01\0", MalformedPacket, "PUBLISH: QoS 3 is not valid");
+    check(V5, b"\x38\x04\0\x01a\0", MalformedPacket, "PUBLISH: has the DUP flag, which requires QoS 1 or 2");
     check(V5, b"\x32\x06\0\x01a\0\0\0", ProtocolError, "PUBLISH: packet identifier: must not be 0");
     check(V3, b"\x30\x03\0\x05a", MalformedPacket, "PUBLISH: topic name: ends after 1 of 5 bytes");
 }
 
 #[test]
 fn properties() {
-    check(V5, b"\x30\x05\0\x01a\x01\x7f", MalformedPacket, "PUBLISH: there is no property 0x7f");
-    check(V5, b"\x30\x07\0\x01a\x03\x21\0\x01", MalformedPacket, "PUBLISH: has no property receive maximum");
+    check(V5, b"\x30\x05\0\x01a\x01\x7f", MalformedPacket, "PUBLISH: unknown property 0x7f");
+    check(
+        V5,
+        b"\x30\x07\0\x01a\x03\x21\0\x01",
+        MalformedPacket,
+        "PUBLISH: does not allow the property receive maximum",
+    );
     check(
         V5,
         b"\x30\x06\0\x01a\x02\x01\x02",
@@ -84,7 +89,7 @@ fn properties() {
     check(V5, b"\x30\x04\0\x01a\x09", MalformedPacket, "PUBLISH: properties: ends after 0 of 9 bytes");
     let repeated = b"\x26\0\0\0\0".repeat(1025);
     let packet = [b"\x30\x8a\x28\0\x01a\x85\x28", &repeated[..]].concat();
-    check(V5, &packet, QuotaExceeded, "PUBLISH: user property: is there more than 1024 times");
+    check(V5, &packet, QuotaExceeded, "PUBLISH: user property: occurs more than 1024 times");
 }
 
 #[test]
@@ -96,9 +101,9 @@ fn subscribe_and_acknowledgements() {
         V5,
         b"\x82\x07\0\x01\0\0\x01a\x30",
         ProtocolError,
-        "SUBSCRIBE: options: there is no retain handling 3",
+        "SUBSCRIBE: options: retain handling 3 is not valid",
     );
-    check(V5, b"\x40\x03\0\x01\x92", MalformedPacket, "PUBACK: has no reason code 0x92");
+    check(V5, b"\x40\x03\0\x01\x92", MalformedPacket, "PUBACK: has the invalid reason code 0x92");
     check(V3, b"\x40\x03\0\x01\0", MalformedPacket, "PUBACK: 1 bytes too many");
     let filters = b"\0\x01a\0".repeat(1025);
     check(

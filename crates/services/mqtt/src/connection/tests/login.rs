@@ -58,7 +58,7 @@ fn empty_client_id() {
             false,
             &[
                 "CONNACK client identifier not valid",
-                "close: CONNECT: a client without a name needs a clean session",
+                "close: CONNECT: an empty client id requires a clean session",
             ],
         ),
     ] {
@@ -116,7 +116,7 @@ fn packets_behind_connect_wait_for_the_login() {
 fn packets_at_the_wrong_time() {
     let packets = [
         (Packet::Connect(Box::new(connect(Version::V5))), "CONNECT: the client is connected already"),
-        (Packet::PingResp, "PINGRESP: only servers send it"),
+        (Packet::PingResp, "PINGRESP: only servers may send this packet"),
     ];
     for (packet, message) in packets {
         let close = format!("close: {message}");

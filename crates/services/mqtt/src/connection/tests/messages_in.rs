@@ -99,7 +99,10 @@ fn more_messages_than_the_receive_maximum() {
     client.written(Ok(()));
     client.written(Ok(()));
     client.publish(publish("a", Qos::AtLeastOnce, 3));
-    let expected = ["DISCONNECT receive maximum exceeded", "close: more than 2 messages wait for an answer"];
+    let expected = [
+        "DISCONNECT receive maximum exceeded",
+        "close: more than 2 messages are waiting for acknowledgement",
+    ];
     assert_eq!(client.publish(publish("a", Qos::AtLeastOnce, 4)), expected, "one of QoS 2 waits for PUBREL");
 }
 

@@ -86,7 +86,7 @@ fn recovery_truncates_at_invalid_batch() {
     check(
         |bytes, third| bytes.truncate(third + 40),
         2,
-        expect!["158: the batch is cut off: 40 of at least 79 bytes are there"],
+        expect!["158: the batch is cut off: only 40 of at least 79 bytes are there"],
     );
     check(
         |bytes, _| bytes.truncate(bytes.len() - 1),
@@ -101,7 +101,7 @@ fn recovery_truncates_at_invalid_batch() {
     check(
         |bytes, third| bytes[third + 8..third + 12].fill(0xff),
         2,
-        expect!["158: batch length -1 is below 14, the least that its format allows"],
+        expect!["158: batch length -1 is below 14, the minimum for its format"],
     );
     check(
         |bytes, third| bytes[third + 8..third + 12].copy_from_slice(&i32::MAX.to_be_bytes()),
@@ -124,12 +124,12 @@ fn recovery_truncates_at_invalid_batch() {
     check(
         |bytes, third| bytes[third..].fill(0),
         2,
-        expect!["158: batch length 0 is below 14, the least that its format allows"],
+        expect!["158: batch length 0 is below 14, the minimum for its format"],
     );
     check(
         |bytes, third| bytes[third..].fill(0xa5),
         2,
-        expect!["158: batch length -1515870811 is below 14, the least that its format allows"],
+        expect!["158: batch length -1515870811 is below 14, the minimum for its format"],
     );
     check(|bytes, _| bytes.clear(), 0, expect![[""]]);
 }

@@ -46,7 +46,7 @@ fn rules_of(entry: &Entry) -> Result<Vec<AccessRule>, Problem> {
     if principal.parse::<Principal>().is_err() {
         return Err(entry
             .place_of("principal")
-            .problem(format!("write the principal with its type, as in User:{principal}")));
+            .problem(format!("specify the principal with its type, as in User:{principal}")));
     }
 
     let mut resources = Vec::new();
@@ -58,7 +58,7 @@ fn rules_of(entry: &Entry) -> Result<Vec<AccessRule>, Problem> {
         (entry.fields["cluster"] == true).then_some((ResourceType::Cluster, ResourceType::CLUSTER_NAME)),
     );
     if resources.iter().any(|(_, name)| name.is_empty()) {
-        return Err(entry.place.problem("the name of a resource is empty; '*' stands for all"));
+        return Err(entry.place.problem("the resource name is empty; use '*' to match all resources"));
     }
 
     let mut operations = Vec::new();
@@ -71,7 +71,7 @@ fn rules_of(entry: &Entry) -> Result<Vec<AccessRule>, Problem> {
     if resources.is_empty() || operations.is_empty() {
         return Err(entry
             .place
-            .problem("an ACL needs allow or deny, and a resource such as topic, group or cluster"));
+            .problem("an ACL requires allow or deny, and a resource such as topic, group or cluster"));
     }
 
     let is_prefixed = entry.text("pattern") == Some("prefixed");
@@ -104,13 +104,14 @@ pub(super) fn stored<'a>(
         Ok(rules) => Ok(Some(rules)),
         Err(error) if error.code() == ErrorCode::SecurityDisabled => {
             plan.notes.push(Problem::general(format!(
-                "the {objects} are skipped: this cluster has no authorizer, so all is allowed"
+                "the {objects} are skipped: this cluster has no authorizer, so every operation is allowed"
             )));
             Ok(None)
         }
         Err(error) if error.code() == ErrorCode::ClusterAuthorizationFailed => {
             let cause = format!(
-                "the folder has {objects}, which need Describe and Alter on the cluster; keep them in an administrator's folder"
+                "the folder declares {objects}, which require Describe and Alter on the cluster; move \
+                 them to a folder that an administrator applies"
             );
             plan.problems.push(Problem::general(cause));
             Ok(None)
@@ -127,7 +128,8 @@ pub(super) fn require_alter(plan: &mut Plan<'_>) {
         .authorized_operations
         .is_none_or(|bits| bits & (1 << AclOperation::Alter.id()) != 0);
     if !may_alter && plan.purpose != Purpose::Compare {
-        plan.problems.push(Problem::general("changing teams and ACLs needs Alter on the cluster"));
+        plan.problems
+            .push(Problem::general("changing teams and ACLs requires the permission Alter on the cluster"));
     }
 }
 
@@ -190,7 +192,8 @@ pub(super) fn export(export: &mut Export<'_>, implied: &BTreeSet<AccessRule>) ->
         Err(error) if error.code() == ErrorCode::ClusterAuthorizationFailed => {
             export.leave_out(
                 &["acls.yaml", "teams.yaml"],
-                "teams and ACLs are not exported, since they need Describe on the cluster".to_owned(),
+                "teams and ACLs are not exported, since they require the permission Describe on the cluster"
+                    .to_owned(),
             );
             return Ok(());
         }
@@ -294,7 +297,7 @@ mod tests {
         assert!(
             read("acls:\n- principal: User:ann\n  allow: Read")
                 .unwrap_err()
-                .starts_with("ottla.yaml:3: an ACL needs")
+                .starts_with("ottla.yaml:3: an ACL requires")
         );
     }
 }

@@ -38,14 +38,14 @@ async fn ask(client: &ServiceClient, method: &str, path: &str, body: Option<&Val
     let unreachable = |error| {
         Service::CONSOLE
             .mismatch(client, &error)
-            .unwrap_or_else(|| format!("the console does not answer: {error}"))
+            .unwrap_or_else(|| format!("the console does not respond: {error}"))
     };
     let (status, answer) = console_api::request(client, method, path, body, TIMEOUT)
         .await
         .map_err(|error| anyhow!(unreachable(error)))?;
     if status != 200 {
         return Err(anyhow!(
-            "the console refuses: {}",
+            "the console refused the request: {}",
             answer["error"]["message"].as_str().unwrap_or("no reason")
         )
         .into());
@@ -127,7 +127,7 @@ pub(super) async fn export(export: &mut Export<'_>) -> Result<(), Stop> {
         if queries.iter().any(|query| query.starts_with(HIDDEN)) {
             export.leave_out(
                 &["boards.yaml"],
-                format!("the board {name} is not exported, since only its owners see its queries"),
+                format!("the board {name} is not exported, since only its owners can see its queries"),
             );
             continue;
         }

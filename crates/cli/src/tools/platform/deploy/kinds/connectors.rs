@@ -317,7 +317,7 @@ async fn wanted(plan: &Plan<'_>, connect: &Connect, entry: &Entry) -> Result<Set
     );
     add_settings(&mut config, &entry.settings("settings"));
     if config.class().is_none() {
-        return Err("it needs a preset, or connector.class in its settings".to_owned());
+        return Err("a connector requires a preset, or connector.class in its settings".to_owned());
     }
     config.check().map_err(|error| {
         error.to_string().replace("to the command for the value in your shell", "as ${secret.NAME}")
@@ -441,7 +441,7 @@ async fn passwords(worker: &Worker, name: &str, settings: &Settings) -> Result<B
 
     let passwords = create::passwords(worker, &config).await;
     Ok(passwords.map_err(|stop| {
-        anyhow!("cannot tell which settings of the connector {name} are secret: {}", cause_of(stop))
+        anyhow!("cannot determine which settings of the connector {name} are secret: {}", cause_of(stop))
     })?)
 }
 

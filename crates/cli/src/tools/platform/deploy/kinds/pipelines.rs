@@ -129,7 +129,7 @@ async fn wanted(plan: &Plan<'_>, connect: &Connect, entry: &Entry) -> Result<([S
     let team = plan.cluster.team(entry.text("team"));
     let mut definition = definition(&entry.fields)?;
     if !connect.defaults.is_of_ottla {
-        return Err("pipelines need Ottla's own Connect worker".to_owned());
+        return Err("pipelines require Ottla's own Connect worker".to_owned());
     }
 
     let prefixed = format!("{name}.signal");
@@ -243,7 +243,9 @@ fn check_replacement(part: &str, old: &Settings, new: &Settings) -> Result<(), S
     let dialect =
         |settings: &Settings| settings.get("connection.url").map(|url| url.starts_with("jdbc:postgresql:"));
     if old.get(PIPELINE) != new.get(PIPELINE) {
-        return Err(format!("the connector {part} exists, and is not part of it; choose another name"));
+        return Err(format!(
+            "the connector {part} already exists and is not part of this pipeline; choose another name"
+        ));
     }
 
     let fixed = [CLASS, "value.converter"]
@@ -252,7 +254,7 @@ fn check_replacement(part: &str, old: &Settings, new: &Settings) -> Result<(), S
         .find(|key| old.get(*key) != new.get(*key));
     match fixed.or_else(|| (dialect(old) != dialect(new)).then_some("connection.url")) {
         Some(key) => Err(format!(
-            "its database, its format and the kind of its target cannot change ({key}); declare another pipeline"
+            "the source database, format and target type of a pipeline cannot be changed ({key}); declare a new pipeline"
         )),
         None => Ok(()),
     }
@@ -323,7 +325,7 @@ pub(super) fn plan_deletions(plan: &mut Plan<'_>, connect: &Connect) {
         };
         let step = Step::new(key, Action::Delete, Stage::Sources, work);
         plan.steps.push(step.with_loss(Some(
-            "its position in the database's log; its topics and the copies stay".to_owned(),
+            "its position in the database's log; its topics and target tables are kept".to_owned(),
         )));
     }
 }

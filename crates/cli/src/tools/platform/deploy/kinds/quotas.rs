@@ -38,7 +38,8 @@ pub(super) async fn stored_if_allowed(export: &mut Export<'_>) -> Result<Quotas,
         Err(error) if error.code() == ErrorCode::ClusterAuthorizationFailed => {
             export.leave_out(
                 &["quotas.yaml", "teams.yaml"],
-                "quotas are not exported, since they need DescribeConfigs on the cluster".to_owned(),
+                "quotas are not exported, since they require the permission DescribeConfigs on the cluster"
+                    .to_owned(),
             );
             Ok(Quotas::new())
         }
@@ -103,7 +104,7 @@ fn read(entry: &Entry) -> Result<(QuotaEntity, Limits), Problem> {
     if entity.is_empty() || limits.is_empty() {
         return Err(entry
             .place
-            .problem("a quota needs user, client-id or ip, and a limit such as producer_byte_rate"));
+            .problem("a quota requires user, client-id or ip, and a limit such as producer_byte_rate"));
     }
     Ok((entity, limits))
 }
@@ -116,7 +117,7 @@ pub(super) async fn plan(plan: &mut Plan<'_>) -> Result<(), Stop> {
         Ok(stored) => stored,
         Err(error) => {
             plan.problems.push(Problem::general(format!(
-                "the folder has quotas, which need DescribeConfigs on the cluster: {error}"
+                "the folder declares quotas, which require DescribeConfigs on the cluster: {error}"
             )));
             return Ok(());
         }
@@ -138,7 +139,7 @@ pub(super) async fn plan(plan: &mut Plan<'_>) -> Result<(), Stop> {
         if is_team && BYTE_RATES.iter().any(|key| limits.contains_key(*key)) {
             plan.problems.push(
                 entry.place.problem(
-                    "set the byte rates of a team with produce-rate and consume-rate in its own entry",
+                    "set the byte rates of a team with produce-rate and consume-rate in the team's entry under teams",
                 ),
             );
         } else if plan.declare(&Key::new(KIND, &name_of(&entity)), &entry.place) && old != limits {

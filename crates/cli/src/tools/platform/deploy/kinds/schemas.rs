@@ -168,7 +168,7 @@ impl Registry {
             self.set(name, &std::mem::replace(&mut settings, needed.clone()), needed).await?;
 
             let body =
-                self.resolved(version).await?.context("a schema that it refers to is not registered")?;
+                self.resolved(version).await?.context("a schema that it references is not registered")?;
             let registered = self
                 .client
                 .request("POST", &format!("/subjects/{}/versions", encode(name)), Some(&body))
@@ -191,7 +191,7 @@ pub(super) async fn export(export: &mut Export<'_>) -> Result<(), Stop> {
     let registry = Registry::open(export.cluster).await?;
     let level = registry.find("GET", "/config", None).await.ok().flatten().unwrap_or_default();
     if let Some(level) = level["compatibilityLevel"].as_str().filter(|level| *level != "BACKWARD") {
-        export.notes.push(format!("the registry's own compatibility level, {level}, is not exported"));
+        export.notes.push(format!("the registry's global compatibility level, {level}, is not exported"));
     }
 
     let mut numbers = BTreeMap::new();
@@ -215,7 +215,7 @@ pub(super) async fn export(export: &mut Export<'_>) -> Result<(), Stop> {
                 .find("GET", &format!("/subjects/{}/versions/{number}", encode(subject)), None)
                 .await?;
             let stored = stored.with_context(|| {
-                format!("version {number} of {subject} was deleted meanwhile; export again")
+                format!("version {number} of {subject} was deleted during the export; export again")
             })?;
             let mut version = export_version(export, subject, index, &stored, &numbers);
             if let Some(previous) = index.checked_sub(1).map(|before| &own[before]) {
@@ -306,7 +306,7 @@ fn read(plan: &Plan<'_>, entry: &Entry) -> Result<Subject, Problem> {
             versions.iter().enumerate().map(|(index, own)| (format!("versions/{index}/file"), own)).collect()
         }
         (None, Some(_)) => vec![("file".to_owned(), &entry.fields)],
-        _ => return Err(entry.place.problem("a schema needs either file or versions")),
+        _ => return Err(entry.place.problem("a schema requires either file or versions")),
     };
 
     let version = |(path, fields): (String, &Value)| {
@@ -321,7 +321,7 @@ fn read(plan: &Plan<'_>, entry: &Entry) -> Result<Subject, Problem> {
         let kind = fields["type"]
             .as_str()
             .or(of_file)
-            .ok_or_else(|| place.problem("name the file .avsc, .json or .proto, or add the key type"))?;
+            .ok_or_else(|| place.problem("cannot determine the schema type; use the file extension .avsc, .json or .proto, or set type"))?;
 
         let mut body = json!({"schemaType": kind, "schema": text, "references": fields["references"]});
         for (key, own) in EXTRAS {
@@ -358,8 +358,8 @@ fn ordered(subjects: Vec<Subject>) -> Result<Vec<Subject>, Problem> {
         Dependencies { certain, possible: Vec::new() }
     };
     let order = in_dependency_order(&subjects.iter().map(dependencies).collect::<Vec<_>>());
-    let order = order
-        .map_err(|index| subjects[index].place.problem("the references of this subject lead in a circle"))?;
+    let order =
+        order.map_err(|index| subjects[index].place.problem("this subject has circular references"))?;
 
     let mut subjects: Vec<_> = subjects.into_iter().map(Some).collect();
     Ok(order.into_iter().filter_map(|index| subjects[index].take()).collect())
@@ -437,7 +437,7 @@ async fn plan_one(
             && !version.is_incompatible
             && settings.get(LEVEL) == subject.settings.get(LEVEL);
         if let Some(cause) = cause.filter(|cause| applies || cause.starts_with("Invalid schema")) {
-            return Err(failed(format!("the registry refuses it for {name}: {cause}")));
+            return Err(failed(format!("the registry refuses the schema for {name}: {cause}")));
         }
     }
 
@@ -469,7 +469,7 @@ async fn later_version(registry: &Registry, subject: &Subject) -> Option<Problem
     let latest =
         registry.list(&format!("/subjects/{}/versions", encode(&subject.name))).await.ok()?.last()?.as_i64();
     let cause = format!(
-        "this schema is version {} of {}, whose latest version stays {}",
+        "this schema is already registered as version {} of {}; the latest version is still {}",
         own?, subject.name, latest?
     );
     (own < latest).then(|| subject.place.problem(cause))

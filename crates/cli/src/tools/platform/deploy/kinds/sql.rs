@@ -131,7 +131,9 @@ pub(in super::super) fn read_scripts(folder: &Folder, problems: &mut Vec<Problem
     }
 
     ordered(objects).unwrap_or_else(|object| {
-        problems.push(object.place.problem(format!("{} reads objects that read each other", object.key)));
+        problems.push(
+            object.place.problem(format!("{} reads objects that have a circular dependency", object.key)),
+        );
         Vec::new()
     })
 }
@@ -231,9 +233,10 @@ pub(super) async fn plan(plan: &mut Plan<'_>, mut scripts: Vec<Object>) -> Resul
             plan.problems
                 .push(object.place.problem(format!("{} is also declared in {first}", object.key.name)));
         } else if hidden.contains(&object.key.name) {
-            plan.problems.push(
-                object.place.problem(format!("{} exists, and its statement is hidden from you", object.key)),
-            );
+            plan.problems.push(object.place.problem(format!(
+                "{} exists, but you do not have permission to see its statement",
+                object.key
+            )));
         } else if plan_one(plan, &object, found, &changed, &compacted)
             .map_err(|cause| plan.problems.push(object.place.problem(cause)))
             == Ok(true)
@@ -260,8 +263,9 @@ pub(super) async fn plan(plan: &mut Plan<'_>, mut scripts: Vec<Object>) -> Resul
         stored.iter().filter(|object| !plan.ownership.declared.contains_key(&object.key)).collect();
     for object in changed.iter().filter(|object| undeclared.iter().any(|old| succeeds(object, old))) {
         plan.problems.push(object.place.problem(
-            "the cluster has another INSERT between the same streams, so rows would be written twice; terminate that query first, and \
-             choose with SET 'auto.offset.reset' where this one begins",
+            "the cluster has another INSERT between the same streams, so rows would be written twice; \
+             terminate that query first, and use SET 'auto.offset.reset' to choose where the new query \
+             starts",
         ));
     }
     Ok(())
@@ -308,7 +312,7 @@ fn plan_one(
     let key = &object.key;
     if matches!(&object.form, Form::Ksql(own) if own.has_moving_revision()) {
         return Err(format!(
-            "{key} needs a whole commit as its revision, since the cluster does not remember a branch or a tag"
+            "{key} requires a full commit as its revision, because the cluster does not store branch or tag names"
         ));
     }
 
@@ -349,7 +353,7 @@ fn plan_one(
         }
         _ => {
             return Err(format!(
-                "{} is a {} in the cluster; give the new one another name, or drop it first",
+                "{} is a {} in the cluster; rename the new object, or drop the existing one first",
                 key.name, stored.key.kind
             ));
         }
@@ -439,7 +443,7 @@ async fn check(plan: &mut Plan<'_>, changed: &[Object]) -> Result<(), Stop> {
         let (object, own) = &checked[index];
         let empty =
             own.reads.iter().find(|name| expected.empty_topics.contains(*name) && !sources.contains(*name));
-        let hint = empty.map(|topic| format!(". The new topic {topic} has no records that show its columns; declare them with CREATE SOURCE"));
+        let hint = empty.map(|topic| format!(". The new topic {topic} has no records to infer its columns from; declare them with CREATE SOURCE"));
         plan.problems.push(object.place.problem(format!(
             "{}: {error}{}",
             object.key,
@@ -600,7 +604,7 @@ mod tests {
         let cycle = "create view a as select 1 from b;\ncreate view b as select 1 from a;";
         assert_eq!(
             order(&[("a.sql", cycle)]).unwrap_err(),
-            "a.sql:1: view a reads objects that read each other"
+            "a.sql:1: view a reads objects that have a circular dependency"
         );
         assert!(
             order(&[("a.sql", "\ncreate stream s (a int);")])

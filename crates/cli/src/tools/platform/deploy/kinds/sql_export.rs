@@ -22,7 +22,7 @@ pub(super) async fn export(export: &mut Export<'_>) -> Result<(), Stop> {
         if export.selects(&name) {
             export.leave_out(
                 &[SQL_FILE, KSQL_FILE],
-                format!("{name} is not exported, since its statement is hidden from you"),
+                format!("{name} is not exported, since you do not have permission to see its statement"),
             );
         }
     }

@@ -72,7 +72,9 @@ impl Definition {
             .map(|name| Principal::group(Principal::group_name(name).unwrap_or(name)));
         let members: Vec<Principal> = users.chain(groups).collect();
         if let Some(member) = members.iter().find(|member| ["", "*"].contains(&member.name())) {
-            return Err(entry.place.problem(format!("{member} cannot be a member; name each user or group")));
+            return Err(entry
+                .place
+                .problem(format!("{member} cannot be a member; specify each user or group")));
         }
 
         let mut team = Self {
@@ -83,7 +85,7 @@ impl Definition {
         team.excludes_namesake =
             entry.fields["exclude-namesake"].as_bool().unwrap_or_else(|| team.usually_excludes(entry.name()));
         if team.rules(entry.name()).is_empty() || entry.name().is_empty() {
-            return Err(entry.place.problem("a team needs a name, and prefixes, users or groups"));
+            return Err(entry.place.problem("a team requires a name, and prefixes, users or groups"));
         }
 
         let rates = RATE_KEYS.into_iter().filter_map(|key| Some((key, "", entry.fields.get(key)?)));

@@ -216,8 +216,8 @@ pub(super) async fn plan<'a>(plan: &mut Plan<'a>, scripts: &[Object]) -> Result<
             None if results.contains(name) => trial.configure_result(plan, topic),
             None if tables.contains(name) && !chooses_retention(&topic.settings) => {
                 plan.problems.push(topic.entry.place.problem(format!(
-                    "the topic {name} has the rows of a table, which would expire; set cleanup.policy: compact or retention.ms, or \
-                     remove this entry so that the table creates the topic"
+                    "the topic {name} stores the rows of a table, which would expire; set cleanup.policy: \
+                     compact or retention.ms, or remove this entry so that the table creates the topic"
                 )));
             }
             None => trial.create(plan, topic),
@@ -307,7 +307,7 @@ impl Trial {
         let name = topic.entry.name();
         if topic.partitions.is_some() || topic.replicas.is_some() {
             let cause = format!(
-                "the view {name} creates this topic; choose its partitions in the view's WITH clause"
+                "the view {name} creates this topic; set its partition count in the view's WITH clause"
             );
             return plan.problems.push(topic.entry.place.problem(cause));
         }
@@ -356,8 +356,9 @@ impl Trial {
         }
         if let Some(region) = topic_settings::narrower_region(&old, &new) {
             let cause = format!(
-                "the topic {name} stays in {region}, since apply never widens a region. Unless a rule of the cluster forbids it, \
-                 run: ottla configs --alter --topic {name} --add-config '{PLACEMENT}=[{}]'",
+                "the topic {name} stays in {region}, because apply never relaxes a placement restriction. \
+                 To relax it, if the cluster's rules allow that, run: ottla configs --alter --topic \
+                 {name} --add-config '{PLACEMENT}=[{}]'",
                 new[PLACEMENT]
             );
             plan.notes.push(topic.entry.place_of(&format!("settings/{PLACEMENT}")).problem(cause));
@@ -439,7 +440,10 @@ fn obstacle(topic: &Wanted<'_>, stored: &Stored) -> Option<(&'static str, String
     match (topic.partitions, topic.replicas.zip(stored.replicas)) {
         (Some(wanted), _) if wanted < stored.partitions => Some((
             "partitions",
-            format!("has {} partitions, and Kafka cannot remove any; use another topic", stored.partitions),
+            format!(
+                "has {} partitions, and Kafka cannot reduce the partition count; use another topic",
+                stored.partitions
+            ),
         )),
         (_, Some((wanted, now))) if wanted != now => Some((
             "replication-factor",

@@ -72,9 +72,9 @@ fn declare(plan: &mut Plan<'_>, entry: &Entry, is_outgoing: bool) -> bool {
         !SHARED_KEYS.contains(&key.as_str()) && OUTGOING_KEYS.contains(&key.as_str()) != is_outgoing
     }) {
         let direction = if is_outgoing {
-            "incoming webhooks, which have no key to"
+            "incoming webhooks, which do not set 'to'"
         } else {
-            "outgoing webhooks, which have the key to"
+            "outgoing webhooks, which set 'to'"
         };
         plan.problems.push(entry.place_of(key).problem(format!("{key} is for {direction}")));
     }
@@ -84,7 +84,7 @@ fn declare(plan: &mut Plan<'_>, entry: &Entry, is_outgoing: bool) -> bool {
         plan.problems.push(
             entry
                 .place
-                .problem("a webhook needs exactly one of secret, secret-env, secret-file and unsigned"),
+                .problem("a webhook requires exactly one of secret, secret-env, secret-file and unsigned"),
         );
     }
 
@@ -179,7 +179,7 @@ async fn plan_one_outgoing(plan: &mut Plan<'_>, connect: &Connect, entry: &Entry
     let key = Key::new(OUTGOING, name);
     let stored = connect.stored.get(name);
     if stored.is_some_and(|stored| stored.settings.get(CLASS).is_none_or(|class| class != CLASS_NAME)) {
-        return Err("a connector of another kind has this name".to_owned());
+        return Err("a connector of another kind already has this name".to_owned());
     }
 
     let wanted = connector_settings(&options_of(entry), &entry.settings("settings"))?;
@@ -205,8 +205,11 @@ async fn plan_one_outgoing(plan: &mut Plan<'_>, connect: &Connect, entry: &Entry
     if old_topic.is_some_and(|old| Some(old) != wanted.get("topics"))
         && entry.fields["from-beginning"] != true
     {
-        return Err("with another topic, it would send all records that the topic has; give the webhook another name, or set from-beginning"
-            .to_owned());
+        return Err(
+            "after a change of topic, the webhook would send all existing records of the new topic; \
+             rename the webhook, or set from-beginning"
+                .to_owned(),
+        );
     }
 
     let secret = change.config.settings.get(SECRET).and_then(Value::as_str).unwrap_or_default().to_owned();
@@ -215,7 +218,7 @@ async fn plan_one_outgoing(plan: &mut Plan<'_>, connect: &Connect, entry: &Entry
         && !secret.starts_with("${")
         && !is_secret(&secret)
     {
-        return Err("its secret must be base64 after whsec_, as from: echo whsec_$(openssl rand -base64 32)"
+        return Err("its secret must be whsec_ followed by base64; generate one with: echo whsec_$(openssl rand -base64 32)"
             .to_owned());
     }
     if let Some(former) =
@@ -301,7 +304,7 @@ pub(super) async fn export_incoming(export: &mut Export<'_>) -> Result<BTreeSet<
     let Some(state) = Box::pin(topic.read_if_allowed()).await? else {
         export.leave_out(
             &["webhooks.yaml"],
-            format!("incoming webhooks are not exported, since they need Read on the topic {TOPIC}"),
+            format!("incoming webhooks are not exported, since they require the permission Read on the topic {TOPIC}"),
         );
         return Ok(BTreeSet::new());
     };
@@ -324,7 +327,9 @@ pub(super) async fn export_incoming(export: &mut Export<'_>) -> Result<BTreeSet<
         let Some((webhook, mut options)) = described else {
             export.leave_out(
                 &["webhooks.yaml"],
-                format!("the webhook {name} is not exported, since the files have no keys for its settings"),
+                format!(
+                    "the webhook {name} is not exported, since its settings cannot be expressed in YAML files"
+                ),
             );
             continue;
         };
@@ -420,7 +425,7 @@ fn plan_one_incoming(plan: &mut Plan<'_>, entry: &Entry, stored: Option<&Webhook
     let mut details = Vec::new();
     if let Some(stored) = stored {
         if team.is_some() && team.as_deref() != team_of(stored) {
-            return Err("it has another owner, which cannot change; delete it first".to_owned());
+            return Err("it has another owner, and the owner cannot be changed; delete it first".to_owned());
         }
         webhook.owner.clone_from(&stored.owner);
         if webhook == *stored {
@@ -431,7 +436,7 @@ fn plan_one_incoming(plan: &mut Plan<'_>, entry: &Entry, stored: Option<&Webhook
         });
         details.extend(
             (old_place != place.as_ref())
-                .then(|| "secret: the former one stays valid for 24 hours".to_owned()),
+                .then(|| "secret: the previous secret stays valid for 24 hours".to_owned()),
         );
     }
 
@@ -456,14 +461,15 @@ fn check_secret(webhook: &Webhook, place: Option<&Place>) -> Result<(), String> 
     match (place, &webhook.proof) {
         (Some(Place::Here(secret)), _) if secrets::has_reference(secret) => Ok(()),
         (Some(Place::Here(secret)), Proof::Signature(scheme)) if scheme.key.key(secret).is_none() => {
-            Err("its secret must be base64, with or without whsec_ before it".to_owned())
+            Err("its secret must be base64, with or without the prefix whsec_".to_owned())
         }
         (Some(Place::Here(secret)), Proof::Basic) if !secret.contains(':') => {
             Err("its secret must be USER:PASSWORD".to_owned())
         }
         (Some(Place::Here(secret)), _) if secret.is_empty() => Err("its secret is empty".to_owned()),
         (Some(Place::File(path)), _) if !path.starts_with('/') => {
-            Err("the nodes read secret-file, so its path must begin with /".to_owned())
+            Err("secret-file is read on the nodes, so it must be an absolute path that begins with /"
+                .to_owned())
         }
         _ => Ok(()),
     }

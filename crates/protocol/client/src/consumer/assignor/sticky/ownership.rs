@@ -45,7 +45,8 @@ impl Ownership {
                 warn!(
                     partition = %universe.name(partition), member = %universe.members[member], generation,
                     other = %universe.members[other], other_generation = stated[other],
-                    "two members claim a partition; the newer generation keeps it, or none of one generation"
+                    "two members claim a partition; the member with the newer generation keeps it, or \
+                     neither if the generations are equal"
                 );
                 if generation < stated[other] {
                     continue;

@@ -138,7 +138,8 @@ impl Core {
         }
         let reason = refused().find(|(_, code)| *code != ErrorCode::OperationNotAttempted);
         if let Some((partition, code)) = reason.or_else(|| refused().next()) {
-            let text = format!("partition {partition} cannot take part: {}", code.message());
+            let text =
+                format!("partition {partition} cannot be added to the transaction: {}", code.message());
             self.asked_partitions.clear();
             self.abortable(Cause::new(*code, text));
             return Pace::Now;
