@@ -1,5 +1,6 @@
 //! `cargo xtask tidy`: checks the rules that no compiler checks. A test of this crate runs the same table.
 
+mod error_texts;
 mod fuzz_targets;
 mod licences;
 mod links;
@@ -29,6 +30,7 @@ const RULES: &[(&str, Rule)] = &[
     ("purity", purity::check),
     ("licences and bans", licences::check),
     ("wording", wording::check),
+    ("error texts", error_texts::check),
     ("links", links::check),
     ("contents", links::check_contents),
     ("fuzz targets", fuzz_targets::check),

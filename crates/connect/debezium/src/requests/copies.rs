@@ -284,7 +284,7 @@ impl Requests {
             };
             let state = match need.is_initial() {
                 true => format!("waits for its first snapshot{}", expected_text(estimate(table))),
-                false => "waits for a new copy".to_owned(),
+                false => "waits for a new snapshot".to_owned(),
             };
             tables.push((events.topic_of(table).to_string(), state));
             if !obstacle.is_empty() {
