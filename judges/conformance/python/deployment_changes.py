@@ -45,6 +45,10 @@ def check_placement() -> Iterator[str]:
     expect(ottla("diff eu"), "topics.yaml:4", "stays in eu-1")
     expect(ottla("apply eu"), "No changes.")
 
+    yield "a topic is not moved to another region"
+    write("eu", "topics.yaml", "topics:\n  - name: eu.orders\n    settings:\n      ottla.placement: us-*\n")
+    expect(ottla("apply eu"), "stays in eu-1", "No changes.")
+
 
 def check_views() -> Iterator[str]:
     source = "CREATE SOURCE prices (amount bigint);\n"
@@ -58,6 +62,12 @@ def check_views() -> Iterator[str]:
     expect(ottla("apply prices", status=1), "compaction has removed from prices", "--allow-data-loss")
     ottla("apply prices --allow-data-loss")
     until(lambda: run(BINARY, "diff", "prices", status=None).returncode == 0, "the replacement")
+
+    yield "a setting that is removed from the topic of a source returns to its default"
+    write("prices", "topics.yaml", "topics:\n  - name: prices\n    settings:\n      cleanup.policy: compact\n      segment.ms: 1h\n")
+    ottla("apply prices")
+    write("prices", "topics.yaml", "topics:\n  - name: prices\n    settings:\n      cleanup.policy: compact\n")
+    expect(ottla("apply prices"), "segment.ms: 1h -> (not set)")
 
     yield "the topic of a table must not let its rows expire"
     write("stock", "topics.yaml", "topics:\n  - name: stock\n")
@@ -131,12 +141,13 @@ def check_recreated_view() -> Iterator[str]:
 def check_shared_objects() -> Iterator[str]:
     shared = "topics:\n  - name: shared\nacls:\n  - principal: User:billing\n    allow: [Read]\n    topic: shared\n"
 
-    yield "an object that another project declares is not pruned"
+    yield "a topic that another project declares is not pruned, but no project can keep an ACL alive"
     for project in ["first", "second"]:
         write(project, "all.yaml", shared)
         ottla("apply", project)
     write("first", "all.yaml", "")
-    expect(ottla("apply first --prune --allow-data-loss"), "the project second declares it", "No changes.")
+    expect(ottla("apply first --prune --allow-data-loss"), "topic shared is not deleted", "- ACL", "1 deleted")
+    expect(ottla("apply second"), "+ ACL")
 
     yield "a topic that another sink reads is not pruned"
     write("second", "all.yaml", "")
@@ -144,9 +155,10 @@ def check_shared_objects() -> Iterator[str]:
     ottla("webhook send reader --topic shared --to http://localhost:9/?token=SESAME")
     expect(ottla("apply first --prune --allow-data-loss", status=1), "connector reader reads it")
     assert "SESAME" not in ottla("webhook list") + ottla("webhook list --json") + ottla("webhook show reader")
+    assert "SESAME" not in ottla("webhook test reader", status=1)
 
     ottla("webhook delete reader")
-    expect(ottla("apply first --prune --allow-data-loss"), "- topic shared", "2 deleted")
+    expect(ottla("apply first --prune --allow-data-loss"), "- topic shared", "1 deleted")
 
 
 def check_team_jobs() -> Iterator[str]:

@@ -183,6 +183,14 @@ impl Declaration {
             _ => Comparison::default(),
         }
     }
+
+    /// Whether both are materialized views that differ at most in their retention, which needs no rebuild.
+    pub fn has_query_of(&self, stored: &Self) -> bool {
+        let (Form::View(own), Form::View(other)) = (&self.form, &stored.form) else { return false };
+        let own = CreateView { retention_ms: other.retention_ms, ..own.clone() };
+        !own.discards_history
+            && !compare_views(&own, other, self.zone.eq_ignore_ascii_case(&stored.zone)).differs
+    }
 }
 
 /// Removes the quotes of names in lowercase, which `export` writes and a person does not.

@@ -6,7 +6,6 @@
 //! A killed run therefore leaves no object that `--prune` does not know. Labels on the objects could not replace the inventory topic,
 //! because Kafka's ACLs and quotas have no field for a label.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::anyhow;
@@ -50,26 +49,25 @@ impl<'a> StoredInventory<'a> {
         Ok(Self { cluster, topic, exists, content })
     }
 
-    /// The objects that other projects declare, as far as the user may read their inventories.
-    pub(super) async fn declared_by_others(&self) -> Result<BTreeMap<Key, String>, Stop> {
+    /// Tells the plan which objects other projects declare or have created, as far as the user may read their inventories.
+    pub(super) async fn read_others(&self, plan: &mut Plan<'_>) -> Result<(), Stop> {
         let topics = self.cluster.admin.list_topics().await?;
         let others = topics.iter().map(|topic| topic.name.as_str()).filter(|topic| *topic != self.topic);
         let projects: Vec<&str> = others.filter_map(|topic| topic.strip_suffix(INVENTORY_SUFFIX)).collect();
 
-        let mut declared = BTreeMap::new();
         for projects in projects.chunks(STEPS_AT_ONCE) {
             let inventories =
                 join_all(projects.iter().map(|project| Self::read(self.cluster, project))).await;
-            for (project, inventory) in projects.iter().zip(inventories) {
-                declared.extend(
-                    inventory
-                        .iter()
-                        .flat_map(|other| other.content.shared())
-                        .map(|key| (key, (*project).to_owned())),
-                );
+            for (project, found) in projects.iter().zip(inventories) {
+                let Some(other) = plan.unless_denied("other projects", found)? else { continue };
+
+                // A claim with an id may be one to an earlier object with that name, whose id the plan compares itself.
+                let created = other.content.0.iter().filter(|(_, claim)| **claim == Claim::Created(None));
+                let keys = created.map(|(key, _)| key.clone()).chain(other.content.shared());
+                plan.ownership.of_others.extend(keys.map(|key| (key, (*project).to_owned())));
             }
         }
-        Ok(declared)
+        Ok(())
     }
 
     /// Adds a problem if the plan needs the topic, and the user cannot create it.

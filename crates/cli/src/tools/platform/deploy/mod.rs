@@ -179,7 +179,7 @@ async fn deploy_folder(
     let inventory = StoredInventory::read(cluster, &folder.name).await?;
     let mut plan = Plan::new(cluster, directory, folder, &inventory.content, purpose, arguments.has(&PRUNE));
     if plan.prunes {
-        plan.ownership.of_others = Box::pin(inventory.declared_by_others()).await?;
+        Box::pin(inventory.read_others(&mut plan)).await?;
     }
     plan.notes.extend(folder.warning.clone());
     Box::pin(kinds::plan_all(&mut plan)).await.map_err(|stop| cluster.without_secrets(stop))?;

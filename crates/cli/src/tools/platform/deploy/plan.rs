@@ -10,7 +10,10 @@ use ottla_client::ClientError;
 use ottla_manifest::{Claim, Folder, Inventory, Key, Place, Problem, Section};
 use ottla_wire::ErrorCode;
 
-use super::cluster::Cluster;
+use super::cluster::{Cluster, cause_of};
+
+/// The kinds that grant access. Any team can write an inventory, so none may prevent their deletion.
+const GRANTS: [&str; 2] = ["ACL", "team"];
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Purpose {
@@ -215,14 +218,13 @@ impl<'a> Plan<'a> {
         let mut orphans = self.ownership.review(self.inventory, kind, find);
         if self.prunes {
             orphans.retain(|name| {
-                let other = self.ownership.of_others.get(&Key::new(kind, name));
-                let note = |project| {
-                    Problem::general(format!(
-                        "{kind} {name} is not deleted, since the project {project} declares it"
-                    ))
-                };
-                self.notes.extend(other.map(note));
-                other.is_none()
+                let Some(project) = self.ownership.of_others.get(&Key::new(kind, name)) else { return true };
+                let is_deleted = GRANTS.contains(&kind);
+                self.notes.push(Problem::general(match is_deleted {
+                    true => format!("{kind} {name} is deleted, although the project {project} declares it; apply that project to restore it"),
+                    false => format!("{kind} {name} is not deleted, since the project {project} declares it"),
+                }));
+                is_deleted
             });
             return orphans;
         }
@@ -243,6 +245,25 @@ impl<'a> Plan<'a> {
                 error.code(),
                 ErrorCode::TopicAuthorizationFailed | ErrorCode::ClusterAuthorizationFailed
             )
+    }
+
+    /// The objects of others that a prune must respect. A missing permission is only a warning, but an outage must not pass for their absence.
+    pub(super) fn unless_denied<T>(
+        &mut self,
+        objects: &str,
+        found: Result<T, Stop>,
+    ) -> Result<Option<T>, Stop> {
+        let cause = match found {
+            Ok(found) => return Ok(Some(found)),
+            Err(stop) => cause_of(stop),
+        };
+        let message = format!("cannot check whether {objects} use the deleted objects: {cause}");
+        if !is_denial(&cause) {
+            return Err(Stop::Message(message));
+        }
+
+        self.notes.push(Problem::general(message));
+        Ok(None)
     }
 
     /// The declared objects that this project has not created, and will not create.
@@ -308,6 +329,11 @@ pub(super) fn changed_lines(old: &str, new: &str) -> Vec<String> {
     [marked("-", &old), marked("+", &new)].concat()
 }
 
+/// The clients of the services report their errors as text.
+fn is_denial(cause: &str) -> bool {
+    ["authoriz", "permission", "log in", "login"].iter().any(|word| cause.to_lowercase().contains(word))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -353,6 +379,12 @@ mod tests {
             rank(Action::Delete, Stage::Denials),
         ];
         assert!(ranks.is_sorted());
+    }
+
+    #[test]
+    fn outage_is_no_denial() {
+        assert!(is_denial("TOPIC_AUTHORIZATION_FAILED") && is_denial("User:ann lacks the READ permission"));
+        assert!(!is_denial("connection refused") && !is_denial("REQUEST_TIMED_OUT"));
     }
 
     #[test]

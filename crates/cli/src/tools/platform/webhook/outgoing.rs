@@ -11,7 +11,7 @@ use super::secret::random_text;
 use super::settings_topic::SettingsTopic;
 use super::show::{NONE, time};
 use super::test::{TO, post};
-use super::worker::{Outgoing, Worker};
+use super::worker::{Outgoing, Worker, without_secret};
 
 pub(super) async fn list(
     topics: &SettingsTopic,
@@ -157,7 +157,7 @@ pub(super) async fn test(
         ("webhook-signature", &signer.sign(&id, seconds, body.as_bytes())),
     ];
     let status = post(url, None, &headers, body.as_bytes()).await?;
-    let said = format!("{url} has answered {status} to {body} from this machine.");
+    let said = format!("{} has answered {status} to {body} from this machine.", without_secret(url));
     if !(200..300).contains(&status) {
         return Err(Stop::Message(said));
     }

@@ -82,7 +82,7 @@ pub(super) async fn post(
     };
     let request = HttpRequest { method: "POST", host: &host, target: &target, headers, body };
     let answer = request.send_protected(&tls, TIMEOUT).await;
-    Ok(answer.with_context(|| format!("{url} does not answer"))?.status)
+    Ok(answer.with_context(|| format!("{} does not answer", super::worker::without_secret(url)))?.status)
 }
 
 /// The secret, if this machine has it.

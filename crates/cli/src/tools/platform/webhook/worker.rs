@@ -182,14 +182,18 @@ impl Worker {
     }
 }
 
-fn without_secret(url: &str) -> String {
-    match url.split_once("://").filter(|_| ottla_console::is_secret(URL, &url.into())) {
-        Some((scheme, rest)) => {
-            let before_query = rest.split('?').next().unwrap_or_default();
-            let server = before_query.rsplit('@').next().and_then(|rest| rest.split('/').next());
-            format!("{scheme}://{}/(hidden)", server.unwrap_or_default())
-        }
-        None => url.to_owned(),
+/// A URL as it may be printed.
+pub(super) fn without_secret(url: &str) -> String {
+    let Some((scheme, rest)) = url.split_once("://").filter(|_| ottla_console::is_secret(URL, &url.into()))
+    else {
+        return url.to_owned();
+    };
+
+    // An @ behind a slash ends a password with a slash, or is part of the path. Either way, the server is not certain.
+    let (authority, path) = rest.split_at(rest.find(['/', '?']).unwrap_or(rest.len()));
+    match authority.rsplit('@').next().filter(|_| !path.contains('@')) {
+        Some(server) => format!("{scheme}://{server}/(hidden)"),
+        None => format!("{scheme}://(hidden)"),
     }
 }
 
@@ -288,10 +292,14 @@ mod tests {
         assert_eq!(without_secret("https://shop.example/hook?v=2"), "https://shop.example/hook?v=2");
         for url in [
             "https://shop.example?token=x",
-            "https://ann:a/b@shop.example/hook",
+            "https://ann:ab@shop.example/hook",
             "https://shop.example/T0123456789abcdefghijkl",
         ] {
             assert_eq!(without_secret(url), "https://shop.example/(hidden)");
         }
+        assert_eq!(
+            without_secret("https://a.example/hook/0123456789abcdefghijkl@token/x"),
+            "https://(hidden)"
+        );
     }
 }

@@ -213,6 +213,20 @@ impl Change {
         causes.into_iter().map(problem).collect()
     }
 
+    /// Removes the values of the settings that the connector declares as passwords from the plan, or all values if the worker cannot tell.
+    pub(super) async fn hide_passwords(&mut self, worker: &Worker) {
+        let Some(old) = &self.old else { return };
+        let passwords = Box::pin(passwords(worker, &self.config.name, old)).await;
+
+        for line in &mut self.details {
+            let key = line.split(": ").next().unwrap_or_default();
+            if passwords.as_ref().map_or_else(|_| old.contains_key(key), |passwords| passwords.contains(key))
+            {
+                *line = format!("{key}: (hidden) -> (hidden)");
+            }
+        }
+    }
+
     /// Sends the change, and returns warnings.
     pub(super) async fn send(&self, cluster: &Cluster) -> Result<Vec<String>, Stop> {
         let Self { config, old, team, .. } = self;
@@ -271,11 +285,11 @@ pub(super) async fn plan_all(plan: &mut Plan<'_>) -> Result<(), Stop> {
         plan_deletions(plan, &connect, webhooks::OUTGOING);
         pipelines::plan_deletions(plan, &connect);
         protect_inputs(plan, &connect);
-    } else if !plan.deleted(topics::KIND).is_empty()
-        && plan.cluster.has(Service::CONNECT).await?
-        && let Ok(connect) = Box::pin(Connect::open(plan.cluster)).await
-    {
-        protect_inputs(plan, &connect);
+    } else if !plan.deleted(topics::KIND).is_empty() && plan.cluster.has(Service::CONNECT).await? {
+        let found = Box::pin(Connect::open(plan.cluster)).await;
+        if let Some(connect) = plan.unless_denied("connectors", found)? {
+            protect_inputs(plan, &connect);
+        }
     }
     Box::pin(webhooks::plan_incoming(plan)).await
 }
@@ -298,10 +312,11 @@ async fn plan_connectors(plan: &mut Plan<'_>, connect: &Connect) {
     let problems: Vec<Vec<Problem>> = stream::iter(validations).buffered(VALIDATIONS_AT_ONCE).collect().await;
     plan.problems.extend(problems.into_iter().flatten());
 
-    for (entry, change) in changes {
+    for (entry, mut change) in changes {
         let cluster = plan.cluster;
         let action = if change.old.is_some() { Action::Update } else { Action::Create };
         let stage = if change.is_sink() { Stage::Sinks } else { Stage::Sources };
+        change.hide_passwords(&connect.worker).await;
         let details = change.details.clone();
         let work = async move { Ok(Done { warnings: change.send(cluster).await?, ..Done::default() }) };
         plan.steps.push(Step::new(Key::new(KIND, entry.name()), action, stage, work).with_details(details));

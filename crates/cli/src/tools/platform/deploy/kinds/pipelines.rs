@@ -205,7 +205,8 @@ async fn plan_one(plan: &mut Plan<'_>, connect: &Connect, entry: &Entry) -> Resu
         }
         changes.extend(connect.change(plan, entry, part, settings));
     }
-    for change in &changes {
+    for change in &mut changes {
+        change.hide_passwords(&connect.worker).await;
         let problems = change.problems(plan, entry, true).await;
         plan.problems.extend(problems);
     }

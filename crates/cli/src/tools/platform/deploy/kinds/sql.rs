@@ -67,6 +67,15 @@ impl Object {
         self.topic().filter(|_| is_table)
     }
 
+    /// Whether the statement may have given its topic this setting.
+    pub(super) fn may_set(&self, setting: &str) -> bool {
+        let is_result = matches!(&self.form, Form::Ksql(own) if own.is_result);
+        is_result
+            || self.table_topic().is_some()
+            || ["cleanup.policy", "message.timestamp.type"].contains(&setting)
+            || setting == "retention.ms" && self.text().to_lowercase().contains("retention_ms")
+    }
+
     /// The topic that is deleted with the object. Its id tells the object from a later one with the same name.
     fn own_topic(&self) -> Option<String> {
         self.view_topic().or_else(|| self.table_topic().filter(|_| matches!(self.form, Form::Postgres(_))))
@@ -203,11 +212,12 @@ pub(super) async fn plan(plan: &mut Plan<'_>, mut scripts: Vec<Object>) -> Resul
     let kinds = || postgres::KINDS.into_iter().chain(ksql::KINDS);
     if scripts.is_empty() && !kinds().any(|kind| plan.has_claims(kind)) {
         // The objects of others may read a topic that is to be deleted.
-        if !plan.deleted(topics::KIND).is_empty()
-            && plan.cluster.has(Service::SQL).await?
-            && let Ok((stored, _)) = Box::pin(stored(plan.cluster)).await
-        {
-            plan_deletions(plan, &stored, &[], &BTreeSet::new());
+        if !plan.deleted(topics::KIND).is_empty() && plan.cluster.has(Service::SQL).await? {
+            let found = Box::pin(stored(plan.cluster)).await;
+            if let Some((stored, hidden)) = plan.unless_denied("SQL objects", found)? {
+                plan_deletions(plan, &stored, &[], &BTreeSet::new());
+                note_hidden_readers(plan, &hidden);
+            }
         }
         return Ok(());
     }
@@ -258,6 +268,7 @@ pub(super) async fn plan(plan: &mut Plan<'_>, mut scripts: Vec<Object>) -> Resul
         orphans.extend(names.iter().map(|name| Key::new(kind, name)));
     }
     plan_deletions(plan, &stored, &changed, &orphans);
+    note_hidden_readers(plan, &hidden);
 
     let undeclared: Vec<&Object> =
         stored.iter().filter(|object| !plan.ownership.declared.contains_key(&object.key)).collect();
@@ -269,6 +280,15 @@ pub(super) async fn plan(plan: &mut Plan<'_>, mut scripts: Vec<Object>) -> Resul
         ));
     }
     Ok(())
+}
+
+fn note_hidden_readers(plan: &mut Plan<'_>, hidden: &[String]) {
+    if !hidden.is_empty() && !plan.deleted(topics::KIND).is_empty() {
+        let names = hidden.join(", ");
+        plan.notes.push(Problem::general(format!(
+            "these SQL objects may read a deleted topic, but you cannot see their statements: {names}"
+        )));
+    }
 }
 
 /// Whether both are an `INSERT` from the same streams into the same one. A changed `INSERT` is a new query, with offsets of its own.
@@ -341,7 +361,10 @@ fn plan_one(
                 details.push("an earlier replacement has not finished".to_owned());
                 comparison.differs = true;
             }
-            if let Some(topic) = other.build.counted_topics.iter().find(|topic| compacted.contains(*topic)) {
+            let is_rebuilt = !details.is_empty() || !own.has_query_of(other);
+            if let Some(topic) =
+                other.build.counted_topics.iter().find(|topic| is_rebuilt && compacted.contains(*topic))
+            {
                 comparison.loss.get_or_insert_with(|| {
                     format!("the rows of records that compaction has removed from {topic}")
                 });
@@ -589,6 +612,17 @@ mod tests {
         assert!(succeeds(&read("INSERT INTO t SELECT * FROM a WHERE x > 2;"), &old));
         assert!(!succeeds(&read("INSERT INTO t SELECT * FROM b;"), &old));
         assert!(!succeeds(&read("INSERT INTO u SELECT * FROM a;"), &old));
+    }
+
+    #[test]
+    fn stream_sets_the_retention_only_if_it_names_one() {
+        let sets = |options: &str| {
+            let text =
+                format!("CREATE STREAM s (x INT) WITH (KAFKA_TOPIC='a', VALUE_FORMAT='JSON'{options});");
+            Object::of_ksql(ksql::Declaration::read_all(&text).pop().unwrap().1.unwrap(), Place::default())
+                .may_set("retention.ms")
+        };
+        assert_eq!([sets(""), sets(", RETENTION_MS=1000")], [false, true]);
     }
 
     #[test]

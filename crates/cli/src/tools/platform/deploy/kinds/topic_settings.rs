@@ -41,15 +41,15 @@ pub(super) fn is_same(one: &str, other: &str) -> bool {
         || number(one).is_some_and(|own| Some(own) == number(other))
 }
 
-/// The stored region of a topic, if it has fewer racks than the wanted one.
+/// The stored region of a topic, if the wanted one has a rack outside it.
 ///
-/// A rule of the cluster would narrow the wanted region again, and only administrators may read the rules.
-pub(super) fn narrower_region<'a>(stored: &'a Settings, wanted: &Settings) -> Option<&'a str> {
+/// A rule of the cluster or an administrator may have restricted the topic, and only administrators may read the rules.
+pub(super) fn exceeded_region<'a>(stored: &'a Settings, wanted: &Settings) -> Option<&'a str> {
     let text = stored.get(PLACEMENT)?;
     let region = Region::parse(text).ok()?;
     let wanted = Region::parse(wanted.get(PLACEMENT)?).ok()?;
 
-    (region != wanted && region.is_within(&wanted)).then_some(text)
+    (!wanted.is_within(&region)).then_some(text)
 }
 
 /// A value with the largest unit that divides it, such as `7d`.
@@ -180,11 +180,11 @@ mod tests {
         let settings = |region: &str| Settings::from([(PLACEMENT.to_owned(), region.to_owned())]);
         let stored = settings("eu-1,eu-2");
 
-        for wider in ["eu-*", "eu-*,us-*", ""] {
-            assert_eq!(narrower_region(&stored, &settings(wider)), Some("eu-1,eu-2"));
+        for wider in ["eu-*", "eu-1,us-1", "us-*", ""] {
+            assert_eq!(exceeded_region(&stored, &settings(wider)), Some("eu-1,eu-2"));
         }
-        for other in ["eu-2,eu-1", "eu-1", "us-*"] {
-            assert_eq!(narrower_region(&stored, &settings(other)), None);
+        for other in ["eu-2,eu-1", "eu-1"] {
+            assert_eq!(exceeded_region(&stored, &settings(other)), None);
         }
     }
 

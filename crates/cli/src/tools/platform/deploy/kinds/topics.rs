@@ -200,7 +200,8 @@ pub(super) async fn plan<'a>(plan: &mut Plan<'a>, scripts: &[Object]) -> Result<
     let mut stored = describe(admin, &existing).await?;
 
     let results: BTreeSet<String> = scripts.iter().filter_map(Object::view_topic).collect();
-    let shared: BTreeSet<String> = scripts.iter().filter_map(Object::topic).collect();
+    let of_sql: Vec<(String, &Object)> =
+        scripts.iter().filter_map(|object| Some((object.topic()?, object))).collect();
     let tables: BTreeSet<String> = scripts.iter().filter_map(Object::table_topic).collect();
     let mut trial = Trial::default();
     for topic in &wanted {
@@ -210,9 +211,13 @@ pub(super) async fn plan<'a>(plan: &mut Plan<'a>, scripts: &[Object]) -> Result<
                 .problems
                 .push(topic.entry.place.problem(format!("cannot describe the topic {name}: {error}"))),
             Some(Ok(stored)) if results.contains(name) => {
-                trial.update(plan, topic, &stored, true, Stage::Results)
+                trial.update(plan, topic, &stored, &|_| true, Stage::Results)
             }
-            Some(Ok(stored)) => trial.update(plan, topic, &stored, shared.contains(name), Stage::Topics),
+            Some(Ok(stored)) => {
+                let is_set_by_sql =
+                    |key: &str| of_sql.iter().any(|(topic, object)| topic == name && object.may_set(key));
+                trial.update(plan, topic, &stored, &is_set_by_sql, Stage::Topics);
+            }
             None if results.contains(name) => trial.configure_result(plan, topic),
             None if tables.contains(name) && !chooses_retention(&topic.settings) => {
                 plan.problems.push(topic.entry.place.problem(format!(
@@ -328,13 +333,13 @@ impl Trial {
         );
     }
 
-    /// With `is_shared`, SQL sets some of the topic's settings, so those that the folder lacks stay.
+    /// A setting that the folder lacks returns to its default, unless a statement may have set it.
     fn update(
         &mut self,
         plan: &mut Plan<'_>,
         topic: &Wanted<'_>,
         stored: &Stored,
-        is_shared: bool,
+        is_set_by_sql: &dyn Fn(&str) -> bool,
         stage: Stage,
     ) {
         let name = topic.entry.name();
@@ -347,14 +352,14 @@ impl Trial {
         let old = overrides(&stored.entries);
         let mut new = old.clone();
         // An administrator or a rule of the cluster may have set the region.
-        new.retain(|key, _| is_shared || key == PLACEMENT);
+        new.retain(|key, _| is_set_by_sql(key) || key == PLACEMENT);
         for (key, value) in &topic.settings {
             new.insert(
                 key.clone(),
                 old.get(key).filter(|known| is_same(value, known)).unwrap_or(value).clone(),
             );
         }
-        if let Some(region) = topic_settings::narrower_region(&old, &new) {
+        if let Some(region) = topic_settings::exceeded_region(&old, &new) {
             let cause = format!(
                 "the topic {name} stays in {region}, because apply never relaxes a placement restriction. \
                  To relax it, if the cluster's rules allow that, run: ottla configs --alter --topic \

@@ -234,6 +234,7 @@ async fn plan_one_outgoing(plan: &mut Plan<'_>, connect: &Connect, entry: &Entry
     plan.problems.extend(problems);
 
     let action = if change.old.is_some() { Action::Update } else { Action::Create };
+    change.hide_passwords(&connect.worker).await;
     let details = change.details.clone();
     let work = send_outgoing(plan.cluster, change, entry.fields["from-beginning"] == true, is_unfinished);
     plan.steps.push(Step::new(key, action, Stage::Sinks, work).with_details(details));
