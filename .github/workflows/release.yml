@@ -25,14 +25,14 @@ jobs:
       - run: cargo xtask release --check
       - run: cargo xtask deny
 
-  # Archives, Debian packages and images.
+  # Archives and Debian packages.
   files:
     needs: evidence
     strategy:
       matrix:
         include:
-          - { architecture: x86_64, platform: amd64, runner: ubuntu-24.04 }
-          - { architecture: aarch64, platform: arm64, runner: ubuntu-24.04-arm }
+          - { architecture: x86_64, runner: ubuntu-24.04 }
+          - { architecture: aarch64, runner: ubuntu-24.04-arm }
     runs-on: ${{ matrix.runner }}
     timeout-minutes: 360
     env:
@@ -41,14 +41,36 @@ jobs:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
           persist-credentials: false
-      - run: rustup toolchain install && rustup component add llvm-tools && sudo apt-get update
+      - run: rustup toolchain install && rustup component add llvm-tools
       - run: cargo xtask dist --architecture "$ARCHITECTURE" --tag "$GITHUB_REF_NAME"
-      - run: cargo xtask image --ottla "target/$ARCHITECTURE-unknown-linux-gnu/dist/stripped/ottla"
       - uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
         with:
           name: files-${{ matrix.architecture }}
           path: target/publish
           if-no-files-found: error
+
+  # The image takes its libraries from the distribution on which it is assembled, and is tested with Debian's.
+  image:
+    needs: files
+    strategy:
+      matrix:
+        include:
+          - { architecture: x86_64, platform: amd64, runner: ubuntu-24.04 }
+          - { architecture: aarch64, platform: arm64, runner: ubuntu-24.04-arm }
+    runs-on: ${{ matrix.runner }}
+    container: rust:1.95-bookworm
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with:
+          persist-credentials: false
+      - uses: actions/download-artifact@3e5f45b2cfb9172054b4087a40e8e0b5a5461e7c # v8.0.1
+        with:
+          name: files-${{ matrix.architecture }}
+          path: target/publish
+      - run: git config --global safe.directory "$PWD" && rustup toolchain install && apt-get update
+      - run: tar --extract --strip-components=1 --directory target/publish --file target/publish/ottla-*.tar.gz
+      - run: cargo xtask image --ottla target/publish/ottla
       - uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
         with:
           name: image-${{ matrix.platform }}
@@ -56,7 +78,7 @@ jobs:
           if-no-files-found: error
 
   publish:
-    needs: [tests, evidence, files]
+    needs: [tests, evidence, files, image]
     runs-on: ubuntu-24.04
     timeout-minutes: 30
     permissions:
@@ -68,6 +90,11 @@ jobs:
     steps:
       # Each artifact gets a folder with its name.
       - uses: actions/download-artifact@3e5f45b2cfb9172054b4087a40e8e0b5a5461e7c # v8.0.1
+      - name: Start a node from the image
+        run: |
+          skopeo copy oci-archive:image-amd64/ottla.tar docker-daemon:ottla:candidate
+          docker run --detach --name node ottla:candidate
+          docker exec node ottla topics --create --topic hello --timeout 60s
       - name: Publish the image for both architectures
         run: |
           image="ghcr.io/${GITHUB_REPOSITORY,,}"

@@ -3,18 +3,21 @@
 Records expire after minutes. Node 1 is killed only at the start, so a leak in it is not hidden by restarts.
 """
 
+import itertools
 import json
 import os
 import random
+import re
 import subprocess
 import sys
 import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
+from checking import until
 from machines import run, tell
 from postgres_server import psql, start_postgres
-from secured_cluster import DATA, Cluster
+from secured_cluster import DATA, NODES, Cluster
 from soak import folder
 from soak.traffic import ACCOUNTS, GATEWAYS, Traffic
 from soak.usage import Usage
@@ -28,6 +31,9 @@ EVENT_SECONDS = 150
 SAMPLE_SECONDS = 15
 OUTAGE_SECONDS = 15
 PATIENCE = 120
+
+# MQTT, the console's queries, the REST proxy and incoming webhooks.
+GATEWAY_PORTS = [1883, 8080, 8082, 8084]
 
 # Shorter runs have not reached a steady state.
 FLAT_MINUTES_MIN = 60
@@ -57,6 +63,11 @@ SETTINGS = {
 def deploy(cluster: Cluster, release: int) -> None:
     folder.write(release)
     cluster.tool(f"apply {folder.FOLDER} --prune --allow-data-loss")
+
+    trials = {name for name in (cluster.tool("topics --list") + cluster.tool("connector list")).split() if re.fullmatch(r"(shop\.)?trial\d+(_top)?", name)}
+    assert trials == {f"trial{release}", f"shop.trial{release}", f"shop.trial{release}_top"}, trials
+    if release:
+        agree("shop.recent", lambda: cluster.tool("query --format csv", "SELECT DISTINCT release FROM shop.recent").split(), ["release", str(release)])
 
 
 def kill(cluster: Cluster, node: int) -> None:
@@ -92,11 +103,15 @@ def run_events(cluster: Cluster, traffic: Traffic, usage: Usage) -> Iterator[str
         else:
             kill(cluster, node)
 
+        traffic.recent_successes.clear()
         while time.monotonic() < start + (event + 1) * EVENT_SECONDS:
             time.sleep(SAMPLE_SECONDS)
             assert all(process.poll() is None for process in cluster.processes.values()), "a node has ended"
             traffic.check_threads()
             usage.sample((time.monotonic() - start) / 60)
+
+        silent = set(itertools.product(GATEWAY_PORTS, NODES)) - traffic.recent_successes
+        assert not silent, f"these ports and nodes have accepted nothing since the event: {silent}"
 
 
 def agree(what: str, found: Callable[[], object], expected: object) -> None:
@@ -114,7 +129,7 @@ def check_results(cluster: Cluster, traffic: Traffic) -> Iterator[str]:
     counts = {name: len(ids) for name, ids in traffic.acknowledged.items()}
 
     yield f"all that was acknowledged has arrived: {json.dumps(counts)}"
-    assert all(counts.get(name, 0) > MINUTES * 20 for name in [*GATEWAYS, "shop.orders", "shop.jobs", "webhook"]) and traffic.queries
+    assert all(counts.get(name, 0) > MINUTES * 20 for name in [*GATEWAYS, "shop.orders", "shop.jobs", "webhook"])
     for name, ids in traffic.acknowledged.items():
         agree(f"missing in {name}", lambda: sorted(ids - set(traffic.received[name])), [])
 
@@ -129,15 +144,15 @@ def check_results(cluster: Cluster, traffic: Traffic) -> Iterator[str]:
     agree("shop.total", lambda: rows("query", "SELECT * FROM shop.total"), [[str(traffic.amounts.total())]])
     agree("spent", lambda: rows("sql", "SELECT customer, amount FROM spent;"), [[customer, amount] for customer, _, amount in totals])
 
-    yield "each window is written once, and the windows add up"
+    yield "each window is written once, with the exact sum"
     closing = json.dumps({"id": -1, "customer": "last", "amount": 0})
 
-    def closed_amount() -> int:
+    def closed_windows() -> list[tuple[int, int]]:
         cluster.tool("produce shop.orders", stdin=closing)
-        return traffic.window_amount
+        return sorted(window for window in traffic.windows if window[1])
 
-    agree("shop.windows", closed_amount, traffic.amounts.total())
-    assert max(traffic.windows.values()) == 1
+    assert traffic.amounts_by_window.total() == traffic.amounts.total()
+    agree("shop.windows", closed_windows, sorted(traffic.amounts_by_window.items()))
 
     yield "the copy of the database and the view of it are exact"
     accounts = "SELECT md5(string_agg(id || ':' || balance, ',' ORDER BY id)) FROM {}"
@@ -163,13 +178,21 @@ def story(work: Path) -> Iterator[str]:
     yield from run_events(cluster, traffic, usage)
     yield from check_results(cluster, traffic)
 
-    yield "records have expired, the backup is intact, and no node has logged a panic"
+    yield "records have expired and were tiered, the audit log has the last release, and no node has logged a panic"
     assert ":0" not in [line[-2:] for line in cluster.tool("get-offsets --topic shop.orders --time earliest").splitlines()]
+    assert usage.series["store", "disk MiB"][-1][1] > 0.5
+    folder.write(MINUTES * 100)
+    cluster.tool(f"apply {folder.FOLDER} --prune --allow-data-loss")
+    until(lambda: f"shop.trial{MINUTES * 100}" in cluster.tool("consume _ottla_audit"), "the audit event")
+    assert not [log for log in DATA.glob("node-*.log") if "panicked" in log.read_text()]
+
+    yield "the continuous backup has the last order"
     assert backup.poll() is None, "the backup has ended; see backup.log"
+    cluster.tool("produce shop.orders", stdin=json.dumps({"id": -2, "customer": "backed-up", "amount": 0}))
+    until(lambda: run("grep", "-rqs", "backed-up", "backup", status=None).returncode == 0, "the backup", 2 * PATIENCE)
     backup.terminate()
     backup.wait()
     run(BINARY, "backup", "verify", "backup")
-    assert not [log for log in DATA.glob("node-*.log") if "panicked" in log.read_text()]
 
     if MINUTES >= FLAT_MINUTES_MIN:
         yield "memory, descriptors and disk are flat in the second half"

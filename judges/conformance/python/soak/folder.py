@@ -14,6 +14,8 @@ SECRET = "whsec_" + base64.b64encode(b"the secret of the soak's webhooks").decod
 # An order above this amount is sent to the outgoing webhook.
 LARGE_AMOUNT = 95
 
+WINDOW_SECONDS = 10
+
 ORDER_SCHEMA = {
     "type": "object",
     "properties": {"id": {"type": "integer"}, "customer": {"type": "string"}, "amount": {"type": "integer"}, "note": {"type": "string"}},
@@ -27,12 +29,12 @@ CREATE MATERIALIZED VIEW shop.totals AS SELECT customer, count(*) AS orders, sum
 CREATE MATERIALIZED VIEW shop.total AS SELECT sum(amount)::bigint AS amount FROM shop.totals;
 CREATE MATERIALIZED VIEW shop.large WITH (retention = '3 minutes') AS SELECT id FROM shop.orders WHERE amount > {LARGE_AMOUNT};
 CREATE MATERIALIZED VIEW shop.windows WITH (retention = '3 minutes') AS
-  SELECT window_start, sum(amount)::bigint AS amount FROM tumble(shop.orders, at, INTERVAL '10 seconds') GROUP BY 1 EMIT ON WINDOW CLOSE;
+  SELECT window_start, sum(amount)::bigint AS amount FROM tumble(shop.orders, at, INTERVAL '{WINDOW_SECONDS} seconds') GROUP BY 1 EMIT ON WINDOW CLOSE;
 CREATE MATERIALIZED VIEW shop.balance AS SELECT sum(balance)::bigint AS balance FROM latest('bank.public.accounts');
 """
 
 # Each release replaces this view, whose rows the retention of its source has not affected.
-RECENT = """CREATE MATERIALIZED VIEW shop.recent AS SELECT customer, count(*) + {release} AS orders FROM shop.orders
+RECENT = """CREATE MATERIALIZED VIEW shop.recent AS SELECT customer, count(*) AS orders, {release} AS release FROM shop.orders
   WHERE _time > now() - INTERVAL '1 minute' GROUP BY customer;
 """
 

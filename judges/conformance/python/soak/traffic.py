@@ -12,6 +12,7 @@ import traceback
 import urllib.request
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterator
+from datetime import datetime
 from http.client import HTTPException
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any
@@ -24,7 +25,7 @@ from login_servers import call, opener
 from postgres_server import psql
 from secured_cluster import CA, NODES, Cluster, client_settings, https
 
-from .folder import LARGE_AMOUNT, RECEIVER_PORT, SECRET
+from .folder import LARGE_AMOUNT, RECEIVER_PORT, SECRET, WINDOW_SECONDS
 
 CUSTOMERS = 200
 ACCOUNTS = 500
@@ -60,9 +61,9 @@ class Traffic:
         self.received: dict[str, Counter[int]] = defaultdict(Counter)
         self.orders: Counter[str] = Counter()
         self.amounts: Counter[str] = Counter()
-        self.windows: Counter[str] = Counter()
-        self.window_amount = 0
-        self.queries = 0
+        self.windows: list[tuple[int, int]] = []
+        self.recent_successes: set[tuple[int, int]] = set()
+        self.amounts_by_window: Counter[int] = Counter()
 
     def start(self) -> None:
         writers = [self.write_orders, self.write_readings, self.write_events, self.write_clicks, self.update_accounts, self.browse]
@@ -134,26 +135,28 @@ class Traffic:
                 self.acknowledged["webhook"].add(order)
 
     def write_readings(self) -> None:
-        """The device connects to another node every minute."""
-        for minute in itertools.takewhile(lambda _: self.is_writing, itertools.count()):
+        """The device connects to another node every ten seconds."""
+        for turn in itertools.takewhile(lambda _: self.is_writing, itertools.count()):
             device = mqtt.Client(CallbackAPIVersion.VERSION2, "sensor", protocol=mqtt.MQTTv5)
             device.username_pw_set("admin", self.cluster.password)
             device.tls_set(CA)
             with contextlib.suppress(OSError, RuntimeError):
-                device.connect("localhost", 1883 + 100 * (minute % 3))
+                device.connect("localhost", 1883 + 100 * (turn % 3))
                 device.loop_start()
-                for second in itertools.islice(self.each_second(), 60):
-                    sent = device.publish("sensors/1", json.dumps({"id": minute * 60 + second}), qos=1)
+                for second in itertools.islice(self.each_second(), 10):
+                    sent = device.publish("sensors/1", json.dumps({"id": turn * 10 + second}), qos=1)
                     sent.wait_for_publish(20)
                     if sent.is_published():
-                        self.acknowledged["shop.readings"].add(minute * 60 + second)
+                        self.acknowledged["shop.readings"].add(turn * 10 + second)
+                        self.recent_successes.add((1883, NODES[turn % 3]))
             device.disconnect()
             device.loop_stop()
+            time.sleep(0.5)
 
     def write_events(self) -> None:
         for number in self.each_second():
             with contextlib.suppress(OSError, HTTPException):
-                if https(f"Bearer {SECRET}", 8084, "/events", {"id": number}, NODES[number % 3])[0] == 200:
+                if self.post(8084, NODES[number % 3], "/events", {"id": number}, "application/json"):
                     self.acknowledged["shop.events"].add(number)
 
     def write_clicks(self) -> None:
@@ -168,7 +171,14 @@ class Traffic:
         origin = f"https://localhost:{port + 100 * (node - 1)}"
         headers = {"Authorization": self.cluster.admin, "Content-Type": media_type} | ({"Origin": origin} if port == 8080 else {})
         secure = opener(urllib.request.HTTPSHandler(context=ssl.create_default_context(cafile=CA)))
-        return bool(call(secure, origin + path, body, None, headers)[0] == 200)
+        if port == 8084:
+            headers["Authorization"] = f"Bearer {SECRET}"
+
+        status, text = call(secure, origin + path, body, None, headers)
+        is_accepted = bool(status == 200 and '"error":"' not in text)
+        if is_accepted:
+            self.recent_successes.add((port, node))
+        return is_accepted
 
     def update_accounts(self) -> None:
         for number in self.each_second():
@@ -183,7 +193,7 @@ class Traffic:
                 https(self.cluster.admin, port, path, node=NODES[number % 3])
                 if number % 10 == 0:
                     query = {"sql": "SELECT customer, count(*) FROM shop.orders GROUP BY 1"}
-                    self.queries += self.post(8080, NODES[number % 3], "/api/questions", query, "application/json")
+                    self.post(8080, NODES[number % 3], "/api/questions", query, "application/json")
 
     def consume(self) -> None:
         consumer = Consumer({**self.settings, "group.id": "shop.billing", "group.protocol": "consumer", "auto.offset.reset": "earliest"})
@@ -195,10 +205,12 @@ class Traffic:
 
                 value = json.loads(message.value() or "")
                 if message.topic() == "shop.windows":
-                    self.windows[value["window_start"]] += 1
-                    self.window_amount += value["amount"]
-                else:
-                    self.received[str(message.topic())][value["id"]] += 1
+                    self.windows.append((int(datetime.fromisoformat(value["window_start"]).timestamp()), value["amount"]))
+                    continue
+
+                self.received[str(message.topic())][value["id"]] += 1
+                if message.topic() == "shop.orders":
+                    self.amounts_by_window[message.timestamp()[1] // 1000 // WINDOW_SECONDS * WINDOW_SECONDS] += value["amount"]
 
     def work_on_jobs(self) -> None:
         words = [self.cluster.binary, "console-share-consumer", "--topic", "shop.jobs", "--group", "shop.workers", "--command-config", "admin.properties"]

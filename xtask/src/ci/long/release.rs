@@ -1,13 +1,14 @@
 //! `cargo xtask release`: publishes the ledger in the README and the manual, and decides whether a commit may be released.
 
-use std::fs;
+use std::process::Command;
+use std::{env, fs};
 
 use anyhow::{Context, ensure};
 use clap::Args;
 
-use super::ledger::Ledger;
+use super::ledger::{Ledger, Row, Verdict};
 use super::shard::{self, Shard};
-use super::{SHARDS, has_passed_since, maturity};
+use super::{SHARDS, current_commit, has_passed_since, maturity};
 use crate::shell;
 
 #[derive(Debug, Args)]
@@ -15,6 +16,9 @@ pub(crate) struct Options {
     /// Make this commit the release candidate
     #[arg(long, value_name = "COMMIT", conflicts_with = "check")]
     candidate: Option<String>,
+    /// First run the soak test for two hours with this optimised binary, and record its result
+    #[arg(long, value_name = "FILE", conflicts_with = "check")]
+    soak: Option<String>,
     /// Write nothing, and fail unless the pages are current and all shards have passed on the candidate
     #[arg(long)]
     check: bool,
@@ -25,6 +29,22 @@ const FEATURES: &str = "judges/features.tsv";
 const LEDGER: &str = "judges/long-run.tsv";
 const README: &str = "README.md";
 const RESULTS: &str = "docs/reference/test-results.md";
+
+/// The commit of the last soak test that has passed, and then its figures.
+const SOAK: &str = "judges/soak.txt";
+const SOAK_MINUTES: &str = "120";
+
+/// What the files of a release are built from.
+const PRODUCT: [&str; 8] = [
+    "crates",
+    "packaging",
+    "Cargo.toml",
+    "Cargo.lock",
+    "rust-toolchain.toml",
+    ".cargo",
+    "xtask/src/dist",
+    "xtask/src/package",
+];
 
 /// The README's table is between these lines.
 const TABLE_START: &str = "<!-- cargo xtask release writes this table. -->\n";
@@ -40,11 +60,22 @@ pub(crate) fn run(options: &Options) -> anyhow::Result<()> {
         let commit = shell::git(&["rev-parse", "--verify", "--short=8", commit])?;
         fs::write(shell::root().join(CANDIDATE), format!("{}\n", commit.trim()))?;
     }
+    if let Some(binary) = &options.soak {
+        soak(binary)?;
+    }
     let candidate = read(CANDIDATE)?;
     let candidate = candidate.trim();
 
+    let soak = read(SOAK).unwrap_or_default();
+    let (soak_commit, figures) = soak.split_once('\n').unwrap_or_default();
+    let soak_row = Row { verdict: Verdict::Passed, commit: soak_commit.to_owned(), ..Row::default() };
+    let figures = has_passed_since(&soak_row, candidate).then_some(figures);
     if options.check {
         ensure_no_later_change(candidate)?;
+        ensure!(
+            figures.is_some(),
+            "the soak test has not passed on {candidate} or later; run cargo xtask release --soak FILE"
+        );
     }
 
     let shards = shard::parse(&read(SHARDS)?).context(SHARDS)?;
@@ -56,7 +87,8 @@ pub(crate) fn run(options: &Options) -> anyhow::Result<()> {
     let features = read(FEATURES)?;
     let features = maturity::parse(&features, &shards).context(FEATURES)?;
     let readme = with_table(&read(README)?, &maturity::table(&features, &|shard| !missing.contains(&shard)))?;
-    let results = results_page(&shards, &ledger, candidate, shards.len() - missing.len());
+    let results =
+        results_page(&shards, &ledger, candidate, shards.len() - missing.len()) + &soak_section(figures);
 
     for (file, text) in [(README, readme), (RESULTS, results)] {
         if options.check {
@@ -75,21 +107,31 @@ pub(crate) fn run(options: &Options) -> anyhow::Result<()> {
 
 /// Fails if the product differs from the candidate, whose test results would then be those of other code.
 fn ensure_no_later_change(candidate: &str) -> anyhow::Result<()> {
-    let changed = shell::git(&[
-        "diff",
-        "--name-only",
-        candidate,
-        "--",
-        "crates",
-        "packaging",
-        "Cargo.toml",
-        "Cargo.lock",
-    ])?;
+    let changed = shell::git(&[&["diff", "--name-only", candidate, "--"][..], &PRODUCT].concat())?;
     ensure!(
         changed.trim().is_empty(),
         "these files have changed since the candidate {candidate}; choose a new one:\n{changed}"
     );
     Ok(())
+}
+
+fn soak(binary: &str) -> anyhow::Result<()> {
+    let commit = current_commit()?;
+    let mut xtask = Command::new(env::current_exe()?);
+    shell::run(xtask.args(["conformance", "soak", "--ottla", binary]).env("SOAK_MINUTES", SOAK_MINUTES))?;
+
+    let figures = fs::read_to_string(shell::target_dir().join("conformance/scenarios/soak/soak/figures.md"))?;
+    Ok(fs::write(shell::root().join(SOAK), format!("{commit}\n{figures}"))?)
+}
+
+fn soak_section(figures: Option<&str>) -> String {
+    let test = "[The soak test](../internals/releasing.md#the-soak-test) of two hours";
+    match figures {
+        Some(figures) => format!(
+            "\n## Soak test\n\n{test} has passed. The table shows the mean use of each resource.\n\n{figures}"
+        ),
+        None => format!("\n## Soak test\n\n{test} has not yet passed on this candidate.\n"),
+    }
 }
 
 fn read(file: &str) -> anyhow::Result<String> {
