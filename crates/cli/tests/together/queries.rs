@@ -125,7 +125,7 @@ fn record_dated_in_the_future_is_skipped_until_the_result_accepts_it() {
     pay("b", 1000);
     assert_eq!(shops(&node, 1), "b");
     let shown = node.sql("SHOW QUERIES;");
-    assert!(shown.contains("payments at offset 0 is skipped: its time 3237-"), "{shown}");
+    assert!(shown.contains("payments at offset 0 is skipped: its timestamp 3237-"), "{shown}");
 
     node.run(&format!("configs --alter --topic RESULT --add-config message.timestamp.after.max.ms={future}"));
     pay("c", future);

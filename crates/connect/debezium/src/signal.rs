@@ -189,7 +189,11 @@ mod tests {
                 r#"{"data-collections": ["a.b"], "type": "fast"}"#,
                 "neither incremental nor",
             ),
-            ("execute-snapshot", r#"{"data-collections": ["a.b"], "additional-conditions": [{}]}"#, "lacks"),
+            (
+                "execute-snapshot",
+                r#"{"data-collections": ["a.b"], "additional-conditions": [{}]}"#,
+                "is missing",
+            ),
             (
                 "execute-snapshot",
                 r#"{"data-collections": ["a.b"], "additional-conditions": [{"data-collection": "a.b", "filter": "1=1; DROP TABLE a"}]}"#,

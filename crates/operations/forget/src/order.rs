@@ -236,6 +236,6 @@ mod tests {
         let with =
             |runs: usize| order("AAAAAAAAAAAAAAAAAAAAAQ", (0..runs as i64).map(|index| 2 * index)).check();
         assert!(with(RUNS_MAX).is_ok() && with(0).is_err());
-        assert!(with(RUNS_MAX + 1).unwrap_err().contains("100001 ranges"));
+        assert!(with(RUNS_MAX + 1).unwrap_err().contains("100001 offset ranges"));
     }
 }

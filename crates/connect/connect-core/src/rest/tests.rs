@@ -141,7 +141,7 @@ fn wrong_requests_get_a_reason() {
     let mut worker = Worker::default();
     for (line, body, status, message) in [
         ("POST /connectors", "{", 400, "not JSON"),
-        ("POST /connectors", r#"{"name":"a"}"#, 400, "must contain a \"config\" object"),
+        ("POST /connectors", r#"{"name":"a"}"#, 400, r#"must contain a \"config\" object"#),
         ("PUT /connectors/a/config", "{}", 400, "no connector type"),
         ("PUT /connectors/a/config", r#"{"name":"b"}"#, 400, "doesn't match connector name in the URL (a)"),
         (

@@ -183,7 +183,7 @@ mod tests {
             ("", "a value is missing at byte 0"),
             ("[1,]", "no value begins at byte 3"),
             ("{a:1}", "a quoted field name is missing at byte 1"),
-            ("1 2", "more text follows the value at byte 2"),
+            ("1 2", "unexpected text after the value at byte 2"),
             ("\"a\nb\"", "a control character in a string is not escaped at byte 2"),
             ("\"\\u12g4\"", "four hexadecimal digits must follow \\u at byte 2"),
             ("\"\\x\"", "a backslash is followed by an unknown escape sequence at byte 2"),

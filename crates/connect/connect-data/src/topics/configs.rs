@@ -310,10 +310,10 @@ mod tests {
                 r#"{"state":"X"}"#,
                 "the value of the key \"target-state-a\" has no valid state",
             ),
-            ("task-a", r#"{"properties":{}}"#, "the key \"task-a\" has an unknown form"),
+            ("task-a", r#"{"properties":{}}"#, "the key \"task-a\" has an unknown format"),
             ("commit-a", "null", "the value of the key \"commit-a\" has no valid tasks"),
             ("commit-a", r#"{"tasks":-1}"#, "the value of the key \"commit-a\" has no valid tasks"),
-            ("other", "1", "the key \"other\" has an unknown form"),
+            ("other", "1", "the key \"other\" has an unknown format"),
         ] {
             assert_eq!(read(key, value).unwrap_err().to_string(), error);
         }

@@ -214,7 +214,7 @@ fn wrong_values_are_errors() {
     let error = write_schema::avro_schema(options, Some(&name)).unwrap_err().to_string();
     assert!(
         error.contains("'a-b'")
-            && error.ends_with("set scrub.invalid.names=true to replace invalid characters"),
+            && error.ends_with("set scrub.invalid.names=true to replace invalid characters in names"),
         "{error}"
     );
 }

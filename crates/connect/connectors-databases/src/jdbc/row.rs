@@ -295,7 +295,7 @@ mod tests {
         assert_eq!(placed(&large, "basic", |_| {}), r#"ALTER TABLE "orders" ALTER COLUMN "id" TYPE bigint"#);
         for (fields, remedy) in [
             (&[id()][..], "drop the constraint, or set schema.evolution=basic"),
-            (&large, "change the column type to bigint"),
+            (&large, "change the column to the type bigint"),
             (&[("note", "x".into()), id()], "give the table the same"),
             (&[("number", 1_i64.into())], "add or rename it"),
             (&[id(), ("note", "x".into()), ("Note", "y".into())], "quote.identifiers=true"),

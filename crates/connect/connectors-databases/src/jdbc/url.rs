@@ -285,7 +285,7 @@ mod tests {
         }
         assert_eq!(
             error("jdbc:mysql://h/d?sslMode=maybe&user=a"),
-            "connection.url: sslMode 'maybe' is none of preferred, disabled, required, verify_ca, verify_identity"
+            "connection.url: sslMode 'maybe' is not one of preferred, disabled, required, verify_ca, verify_identity"
         );
     }
 

@@ -276,7 +276,7 @@ mod tests {
     fn wrong_variables_stop_with_the_statement_that_mends_them() {
         stops(&ServerFacts { has_log: false, ..server() }, None, "set log_bin");
         let minimal = ServerFacts { metadata: "MINIMAL".to_owned(), ..server() };
-        stops(&minimal, None, "run SET GLOBAL binlog_row_metadata=FULL there");
+        stops(&minimal, None, "run SET GLOBAL binlog_row_metadata=FULL on the server");
         stops(&ServerFacts { metadata: String::new(), ..server() }, None, "ottla.runtime=java");
         let mysql = ServerFacts { version: "9.6.0".to_owned(), ..server() };
         stops(&mysql, None, "connector.class=io.debezium.connector.mysql.MySqlConnector");

@@ -160,7 +160,7 @@ mod tests {
         assert_eq!(written("v", json!({"size": 1}), &[None]), "{}");
         assert_eq!(written("v", json!({"text": {"size": 1}}), &[one()]), r#"{"text":[1.0]}"#);
         assert_eq!(written("SIZE,v:text", two(), &[one(), None]), r#"{"size":[1.0]}"#);
-        assert!(written("v", two(), &[one()]).starts_with("has no dense vector 'v', but ['size', 'text']"));
+        assert!(written("v", two(), &[one()]).starts_with("has no dense vector 'v', only ['size', 'text']"));
     }
 
     #[test]

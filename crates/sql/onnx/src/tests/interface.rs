@@ -73,11 +73,11 @@ fn wrong_row_names_its_feature() {
     let (name, country) = ("one_hot-two_texts-columns", Value::Text("de".into()));
     assert_eq!(
         refusal(name, &columns(Value::Null, Value::Integer(6))),
-        "feature `country` takes text and got null; give it a default with COALESCE"
+        "feature `country` expects text but got null; give it a default with COALESCE"
     );
     assert_eq!(
         refusal(name, &columns(country, Value::Float(6.5))),
-        "feature `hour` takes an integer and got a number with a fraction; cast it"
+        "feature `hour` expects an integer but got a number with a fraction; cast it"
     );
     assert_eq!(
         refusal(name, &[]),

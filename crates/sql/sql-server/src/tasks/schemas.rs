@@ -475,7 +475,7 @@ mod tests {
         let error = store.with_registered_schemas(&source("c INT", &option)).await.unwrap_err();
         assert_eq!(
             error.to_string(),
-            format!("VALUE_SCHEMA_ID: the schema {id} has no column C, it has A, B")
+            format!("VALUE_SCHEMA_ID: the schema {id} has no column C; it has A, B")
         );
         assert_eq!(store.register_missing_schemas(&source("c INT", &option)).await.unwrap().len(), 1);
         assert!(!error.is_temporary());

@@ -148,7 +148,7 @@ mod tests {
         assert_eq!(find(&keys, &format!("${{file:{}}}", path("key"))).as_deref(), Ok("k1"));
         assert_eq!(find(&keys, &format!("${{file:{}:a}}", path("p.properties"))).as_deref(), Ok("k2"));
         for (reference, reason) in [
-            ("${env:NO_SUCH_NAME}".to_owned(), "no variable NO_SUCH_NAME"),
+            ("${env:NO_SUCH_NAME}".to_owned(), "variable NO_SUCH_NAME is not set"),
             (format!("${{file:{}}}", path("no")), "has no file no"),
             (format!("${{file:{}}}", path("two")), "is not an API key"),
             (format!("${{file:{}}}", path("empty")), "it is empty"),

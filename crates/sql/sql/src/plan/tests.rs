@@ -89,12 +89,12 @@ fn errors_have_position_and_reason() {
         ("SELECT * FROM page_view EMIT CHANGES;", expect!["line 1:15: PAGE_VIEW does not exist"]),
         (
             "SELECT UCASE(timestamp) FROM page_views EMIT CHANGES;",
-            expect!["line 1:8: function UCASE does not accept (BIGINT); it is UCASE(VARCHAR) VARCHAR"],
+            expect!["line 1:8: function UCASE does not accept (BIGINT); expected UCASE(VARCHAR) VARCHAR"],
         ),
         (
             "SELECT TIMESTAMPADD(timestamp, 5, FROM_UNIXTIME(timestamp)) FROM page_views EMIT CHANGES;",
             expect![
-                "line 1:8: function TIMESTAMPADD does not accept (BIGINT, INTEGER, TIMESTAMP); it is TIMESTAMPADD(UNIT, INT, TIMESTAMP) TIMESTAMP"
+                "line 1:8: function TIMESTAMPADD does not accept (BIGINT, INTEGER, TIMESTAMP); expected TIMESTAMPADD(UNIT, INT, TIMESTAMP) TIMESTAMP"
             ],
         ),
         (

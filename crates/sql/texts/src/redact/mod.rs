@@ -208,7 +208,7 @@ mod tests {
     fn only_the_given_kinds_are_hidden() {
         let call = |kind| redacted("DE89 3704 0044 0532 0130 00, 030 1234567", Some(vec![kind]));
         assert_eq!(call("phone").unwrap(), "DE89 3704 0044 0532 0130 00, [PHONE]");
-        assert!(call("NAME").unwrap_err().ends_with("NAME; there are EMAIL, PHONE, CARD, IBAN, IP"));
+        assert!(call("NAME").unwrap_err().ends_with("NAME; the kinds are EMAIL, PHONE, CARD, IBAN, IP"));
     }
 
     /// With quadratic time, this would take minutes.

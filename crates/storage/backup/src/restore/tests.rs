@@ -257,7 +257,9 @@ async fn records_deleted_before_a_full_run_are_restored_or_named() {
     assert_eq!(warnings(&recorder, Moment::Until(15)).await, "");
     check(&recorder, Moment::Until(17), "a: 2 3").await;
     assert!(
-        warnings(&recorder, Moment::Until(17)).await.ends_with("--run 1 has them: offsets 0 to 1 of a-0")
+        warnings(&recorder, Moment::Until(17))
+            .await
+            .ends_with("--run 1 to restore them: offsets 0 to 1 of a-0")
     );
 }
 
