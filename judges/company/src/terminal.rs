@@ -53,7 +53,8 @@ impl Terminal {
             let output = self.run_quietly(line)?;
             self.note(&format!("$ {line}\n{}{}", output.text, if output.is_ok { "" } else { "(failed)" }));
             let first = output.text.lines().next().unwrap_or_default();
-            let is_unsent = !output.is_ok && first.contains(" answers at ") && first.contains("TLS with ");
+            let is_unreachable = first.contains(" responds at ") || first.contains(" answers at ");
+            let is_unsent = !output.is_ok && is_unreachable && first.contains("TLS with ");
             if !is_unsent || self.is_over(&wait) {
                 return Ok(output);
             }
