@@ -172,8 +172,9 @@ impl Arguments {
             )));
         }
 
-        let file =
-            profiles.context("profiles are in the home directory, and HOME is not set")?.existing(&name)?;
+        let file = profiles
+            .context("cannot find the profiles in the home directory, because HOME is not set; set HOME")?
+            .existing(&name)?;
         self.take_back(&PROFILE);
         self.give(&PROFILE, Some(name));
         self.give(&COMMAND_CONFIG, Some(file));

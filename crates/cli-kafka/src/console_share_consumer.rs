@@ -110,7 +110,7 @@ async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Sto
                 )?;
             }
         }
-        Err(error) => tracing::warn!(%error, "could not close the consumer in order"),
+        Err(error) => tracing::warn!(%error, "could not close the consumer cleanly"),
     }
     writeln!(console.err()?, "Processed a total of {} messages", session.messages)?;
     if arguments.has(&ENABLE_SYSTEST_EVENTS) {

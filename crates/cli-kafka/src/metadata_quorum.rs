@@ -137,7 +137,7 @@ async fn add_controller(arguments: &Arguments, admin: &Admin, console: &mut Cons
     let properties = MetaProperties::read(&RealDisk, Path::new(directory)).map_err(anyhow::Error::from)?;
     let directory_id = properties.and_then(|properties| properties.directory_id).ok_or_else(|| {
         Stop::Message(format!(
-            "{directory} has no directory id: run this where the controller is, after it was formatted"
+            "{directory} has no directory id: run this command on the controller's machine, after formatting its storage"
         ))
     })?;
     let listeners = voter_listeners(&config);
@@ -209,7 +209,8 @@ async fn status(admin: &Admin, console: &mut Console<'_>) -> Result<(), Stop> {
 
 fn leader(quorum: &QuorumDescription) -> Result<&QuorumReplica, Stop> {
     let leader = quorum.voters.iter().find(|voter| voter.id == quorum.leader);
-    leader.ok_or_else(|| Stop::Message(format!("the leader, node {}, is none of the voters", quorum.leader)))
+    leader
+        .ok_or_else(|| Stop::Message(format!("the leader, node {}, is not one of the voters", quorum.leader)))
 }
 
 fn status_text(cluster_id: &str, quorum: &QuorumDescription) -> Result<String, Stop> {

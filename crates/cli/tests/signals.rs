@@ -88,7 +88,7 @@ fn node_of_local_cluster_ends_with_its_parent() -> io::Result<()> {
     // The pipe is closed when the node has ended, since it writes to it as well. Until then the node needs its
     // directory, which `parent` holds.
     let last = BufReader::new(log).lines().map_while(Result::ok).last().expect("a line");
-    assert!(last.contains("ending before the node has started"), "{last}");
+    assert!(last.contains("exiting before the node has started"), "{last}");
     drop(parent);
     Ok(())
 }

@@ -58,7 +58,7 @@ async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Sto
     };
     let _ = console.flush();
     if let Err(error) = consumer.close(CLOSE_TIMEOUT).await {
-        tracing::warn!(%error, "could not close the consumer in order");
+        tracing::warn!(%error, "could not close the consumer cleanly");
     }
     writeln!(console.err()?, "Processed a total of {} messages", session.messages)?;
     if arguments.has(&ENABLE_SYSTEST_EVENTS) {

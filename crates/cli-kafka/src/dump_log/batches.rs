@@ -129,7 +129,7 @@ fn slice(file: &OpenFile, position: i32, bytes_max: i32) -> anyhow::Result<(u64,
         bail!("cannot read {bytes_max} bytes at position {position} of {}", file.name);
     };
     if start > file.len {
-        bail!("{} has {} bytes, position {position} is behind its end", file.name, file.len);
+        bail!("{} has {} bytes, position {position} is beyond its end", file.name, file.len);
     }
     Ok((start, file.len.min(start.saturating_add(size))))
 }

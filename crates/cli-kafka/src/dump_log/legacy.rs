@@ -134,17 +134,19 @@ pub(super) fn messages<'a>(
     }
     let value = wrapper.value()?.context("a compressed message has no value")?;
     let run = match (header.attributes.codec()?, frame.magic) {
-        (Codec::Zstd, _) => bail!("zstd came after the message's format"),
+        (Codec::Zstd, _) => bail!("this message format version does not support zstd"),
         (codec, 0) => decompressor.decompress_magic_0(codec, value)?,
         (codec, _) => decompressor.decompress(codec, value)?,
     };
     let mut inner = split(run)?;
-    let last = inner.last().context("a compressed message holds none")?.offset;
+    let last = inner.last().context("a compressed message contains no inner messages")?.offset;
     let base_offset = match frame.magic {
         0 => 0,
         // Some old producers left it at 0 in the wrapper.
         _ if wrapper.offset == 0 => 0,
-        _ if wrapper.offset < last => bail!("offset {} is below the last one within, {last}", wrapper.offset),
+        _ if wrapper.offset < last => {
+            bail!("offset {} is below the offset of the last inner message, {last}", wrapper.offset)
+        }
         _ => wrapper.offset.wrapping_sub(last),
     };
     for message in &mut inner {

@@ -46,7 +46,7 @@ fn write_title(out: &mut dyn Write, file: &JavaFile) -> Result<(), Stop> {
         writeln!(out, "KRaft bootstrap snapshot")?;
     } else {
         let (offset, epoch) = snapshot_id(file.name()).ok_or_else(|| {
-            anyhow!("the name of {file} is none of a snapshot: 20 digits of an offset, a dash, 10 digits of an epoch")
+            anyhow!("{file} is not a valid snapshot file name; expected a 20-digit offset, a dash and a 10-digit epoch")
         })?;
         writeln!(out, "Snapshot end offset: {offset}, epoch: {epoch}")?;
     }

@@ -53,7 +53,7 @@ impl OffsetIndexFile {
             bail!("{name} is corrupt: its last offset {last} is below the base offset {}", self.base_offset);
         }
         if !self.file.file_len().is_multiple_of(ENTRY_LEN as u64) {
-            bail!("{name} is corrupt: {} bytes are no multiple of {ENTRY_LEN}", self.file.file_len());
+            bail!("{name} is corrupt: {} bytes is not a multiple of {ENTRY_LEN}", self.file.file_len());
         }
         Ok(())
     }

@@ -83,7 +83,7 @@ fn check_sanity(index: &mut IndexFile<ENTRY_LEN>, base_offset: i64, name: &JavaF
         }
     }
     if !index.file_len().is_multiple_of(ENTRY_LEN as u64) {
-        bail!("{name} is corrupt: {} bytes are no multiple of {ENTRY_LEN}", index.file_len());
+        bail!("{name} is corrupt: {} bytes is not a multiple of {ENTRY_LEN}", index.file_len());
     }
     Ok(())
 }

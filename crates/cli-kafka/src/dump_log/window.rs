@@ -19,7 +19,7 @@ impl OpenFile {
     pub(super) fn open(name: &JavaFile) -> anyhow::Result<Self> {
         let file =
             RealDisk.open(name.as_path(), OpenMode::Read).with_context(|| format!("cannot open {name}"))?;
-        let len = file.len().with_context(|| format!("cannot take the length of {name}"))?;
+        let len = file.len().with_context(|| format!("cannot determine the size of {name}"))?;
         if len > i32::MAX as u64 {
             bail!("{name} has {len} bytes, at most {} are possible", i32::MAX);
         }

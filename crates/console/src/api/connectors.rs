@@ -45,7 +45,7 @@ pub(super) async fn answer(context: &Context, path: &[&str], request: &Request) 
         (method @ (Method::Get | Method::Post), [name, "verification"]) => {
             let method = if method == Method::Get { "GET" } else { "POST" };
             if !context.sees_all {
-                let problem = "verification results show row keys, so it needs the role administer";
+                let problem = "verification needs the role administer, because its results show row keys; see ottla.console.roles";
                 return Err(ApiError::new(403, problem));
             }
 
@@ -110,7 +110,11 @@ fn changed(
             }
             Value::Null => settings.shift_remove(&key),
             Value::String(text) if !text.contains(HIDDEN) => settings.insert(key, text.into()),
-            _ => return Err(ApiError::bad_request(format!("{key} needs its whole value, as a string"))),
+            _ => {
+                return Err(ApiError::bad_request(format!(
+                    "specify the complete value of {key}, as a string"
+                )));
+            }
         };
     }
     Ok(settings)

@@ -291,7 +291,7 @@ pub(crate) async fn answer(context: &Context, request: &Request) -> Answer {
         (Delete, ["demo"]) => Box::pin(demo::change(context, demo::Action::Remove)),
         (method, _) => {
             let path = request.path.join("/");
-            return Err(ApiError::not_found(format!("the console has nothing at {method:?} /{path}")));
+            return Err(ApiError::not_found(format!("the console has no endpoint {method:?} /{path}")));
         }
     };
     answered.await

@@ -154,7 +154,7 @@ pub(super) fn no_record(place: &TopicPartition, offset: i64) -> ApiError {
 }
 
 /// Why a partition with a leader is missing.
-const SILENT: &str = "the leader has sent nothing for 10 s";
+const SILENT: &str = "the partition leader has returned no records for 10 s";
 
 /// Reads up to fixed end offsets, or follows new records.
 pub(super) struct Reader {

@@ -128,7 +128,7 @@ impl Scan {
 
     fn run(&self, mut tools: Tools) {
         if let Err(error) = nice(LOWEST_PRIORITY) {
-            tracing::debug!(%error, "a search runs with normal priority");
+            tracing::debug!(%error, "cannot lower the priority of a search thread; it runs with normal priority");
         }
         loop {
             let index = self.next.fetch_add(1, Ordering::Relaxed);

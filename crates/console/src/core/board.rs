@@ -292,7 +292,7 @@ mod tests {
     #[test]
     fn stored_tile_that_writes_is_shown_but_has_no_query() {
         let record = json!({"title": "x", "tiles": [{"id": "a", "title": "a", "sql": "DROP STREAM a;"}]});
-        assert!(Board::read(&record).unwrap().tiles[0].query().unwrap_err().contains("only reads"));
+        assert!(Board::read(&record).unwrap().tiles[0].query().unwrap_err().contains("is read-only"));
     }
 
     #[test]
@@ -303,7 +303,7 @@ mod tests {
         assert_eq!(board.to_json()["tiles"][1]["language"], "question");
         assert_eq!(Board::read(&board.to_json()), Ok(board));
         let refusal = new(json!([map, {"title": "b", "sql": "DROP STREAM a;"}])).unwrap_err();
-        assert!(refusal.starts_with("tile 2: a tile only reads"), "{refusal}");
+        assert!(refusal.starts_with("tile 2: a tile is read-only"), "{refusal}");
         assert!(new(map).is_err());
     }
 

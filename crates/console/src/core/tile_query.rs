@@ -78,7 +78,7 @@ impl TileQuery {
 
 fn streaming(text: &str) -> Result<TileQuery, String> {
     let refusal =
-        || "a tile only reads: it accepts one SELECT, optionally preceded by SET and DEFINE".to_owned();
+        || "a tile is read-only: it accepts one SELECT, optionally preceded by SET and DEFINE".to_owned();
     let mut parts = parts(text);
     let Some(Part::Query(sql)) = parts.pop() else { return Err(refusal()) };
     let mut session = SqlSession::default();
@@ -96,7 +96,8 @@ fn streaming(text: &str) -> Result<TileQuery, String> {
     let query = TileQuery { is_live: is_push_query(&sql), sql, session };
     match query.model_function() {
         Some(function) => Err(format!(
-            "a tile only reads, and {function} would call a model for each viewer: call it in CREATE STREAM … AS SELECT, and pin a query on that stream"
+            "a tile is read-only and cannot use {function}, because it would call the model for every viewer of the \
+             board; store the results in a stream with CREATE STREAM … AS SELECT, and query that stream in the tile"
         )),
         None => Ok(query),
     }
@@ -128,7 +129,7 @@ pub(crate) fn check_question(text: &str, starts: &[&str], runner: &str) -> Resul
     if !is_reading {
         let words = WRITING_WORDS.join(", ");
         return Err(format!(
-            "{runner} only reads: it accepts one SELECT, in which names such as {words} must be in double quotes"
+            "{runner} is read-only: it accepts one SELECT, in which names such as {words} must be in double quotes"
         ));
     }
     Ok(())
@@ -179,7 +180,7 @@ mod tests {
             "DEFINE f = 'AI_'; SELECT ${f}EMBEDDING('m', text) FROM a;",
         ] {
             assert!(
-                TileQuery::read(Language::Streaming, text).unwrap_err().starts_with("a tile only reads"),
+                TileQuery::read(Language::Streaming, text).unwrap_err().starts_with("a tile is read-only"),
                 "{text}"
             );
         }

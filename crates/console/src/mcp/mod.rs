@@ -88,7 +88,7 @@ impl McpServer {
     fn check(&self, visit: &Visit, tool: &Tool) -> Result<(), ApiError> {
         let Run::Change { role, .. } = tool.run else { return Ok(()) };
         if !self.allows_changes {
-            let problem = "changes are off; ottla.mcp.allow.changes=true on a node, or ottla mcp --allow-changes, turns them on";
+            let problem = "changes are off; to enable them, set ottla.mcp.allow.changes=true on the node, or run ottla mcp --allow-changes";
             return Err(ApiError::new(403, problem));
         }
         role.check(Some(visit.role)).map_err(|problem| ApiError::new(403, problem))

@@ -176,7 +176,7 @@ fn step(message: &Value, headers: Option<Headers<'_>>) -> Step {
             }
             _ => responder.invalid("a call needs the name of a tool, and an object as its arguments"),
         },
-        _ => responder.error(404, METHOD_NOT_FOUND, &format!("this server has only tools, and no method {method}")),
+        _ => responder.error(404, METHOD_NOT_FOUND, &format!("this server supports only tools, and has no method {method}")),
     })
 }
 

@@ -9,7 +9,7 @@ use serde_json::Value;
 use crate::core::script::{SqlSession, is_push_query, tokens};
 use crate::core::tile_query::TileQuery;
 
-const ONLY_READS: &str = "run_sql only reads: it accepts one SELECT, SHOW, DESCRIBE or EXPLAIN SELECT";
+const ONLY_READS: &str = "run_sql is read-only: it accepts one SELECT, SHOW, DESCRIBE or EXPLAIN SELECT";
 
 /// A statement that only reads.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -33,7 +33,7 @@ impl Statement {
                 let query = select(format!("{sql};"));
                 match query.model_function() {
                     Some(function) => Err(format!(
-                        "run_sql only reads, and {function} would send rows to a model; search_similar searches by meaning"
+                        "run_sql is read-only and cannot use {function}, because it would send rows to a model; use search_similar for semantic search"
                     )),
                     None => Ok(Self::Select(query)),
                 }
@@ -90,7 +90,7 @@ impl Similarity<'_> {
         let column = match (self.column, &vectors[..], &with_model[..]) {
             (_, [], _) => {
                 return Err(
-                    "the table has no vectors: AI_EMBEDDING fills a column of the type ARRAY<DOUBLE>"
+                    "the table has no vectors: create a column of the type ARRAY<DOUBLE> with AI_EMBEDDING"
                         .to_owned(),
                 );
             }
@@ -141,7 +141,7 @@ mod tests {
             "PRINT 'connect-configs';",
             "SELECT ai_complete('m', text) FROM a;",
         ] {
-            assert!(Statement::read(text).unwrap_err().starts_with("run_sql only reads"), "{text}");
+            assert!(Statement::read(text).unwrap_err().starts_with("run_sql is read-only"), "{text}");
         }
     }
 

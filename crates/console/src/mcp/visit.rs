@@ -90,5 +90,5 @@ async fn json_of(response: Response) -> Result<Value, ApiError> {
 }
 
 fn unreadable(error: impl std::error::Error) -> ApiError {
-    ApiError::new(500, format!("the console's answer cannot be read: {error}"))
+    ApiError::new(500, format!("the console's response cannot be read: {error}"))
 }

@@ -357,7 +357,10 @@ async fn by_provider(
         let [state, code, error] =
             ["state", "code", "error"].map(|name| request.parameter(name).unwrap_or_default());
         let grant = match token(&head.headers, &name).filter(|secret| !secret.is_empty()) {
-            None => Err("this browser has not started a sign-in in the last ten minutes".to_owned()),
+            None => {
+                Err("this browser has not started a sign-in in the last ten minutes; sign in again"
+                    .to_owned())
+            }
             Some(_) if code.is_empty() => Err(format!("the identity provider responded with {error:.100}")),
             Some(secret) => oidc.finish(secret, &callback, state, code).await,
         };
@@ -525,7 +528,7 @@ mod tests {
     async fn malformed_requests_are_refused_before_the_cluster_is_asked() {
         let console = console(SignIn::None);
         for (method, path, body, status, message) in [
-            ("GET", "/api/nothing", "", 404, "the console has nothing at Get /api/nothing"),
+            ("GET", "/api/nothing", "", 404, "the console has no endpoint Get /api/nothing"),
             ("PATCH", "/api/topics", "", 405, "the method PATCH is not supported"),
             ("POST", "/api/topics", "[]", 400, "the body must be a JSON object"),
             ("POST", "/api/topics", "{}", 400, "'name' must be a string"),

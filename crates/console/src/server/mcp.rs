@@ -299,7 +299,7 @@ mod tests {
         assert!(
             ask("", "show tables").await.ends_with(r#""headers":["who text"],"rows":[{"value":["ann"]}]}"#)
         );
-        assert!(ask("", "explain analyze insert into a values (1)").await.contains("run_sql only reads"));
+        assert!(ask("", "explain analyze insert into a values (1)").await.contains("run_sql is read-only"));
         assert!(ask("operate:*", "select 1").await.contains("needs the role administer"));
     }
 

@@ -128,7 +128,7 @@ impl OidcConfig {
             .take()
             .ok_or("the provider has sent no ID token: the scope must include openid")?;
         if claims.get("nonce").and_then(Value::as_str) != Some(&derived(secret, "nonce")) {
-            return Err("the ID token is for another sign-in".to_owned());
+            return Err("the ID token is for another sign-in; sign in again".to_owned());
         }
         self.grant(&tokens, claims, expires.0).await
     }

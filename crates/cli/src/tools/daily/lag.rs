@@ -283,7 +283,7 @@ fn to_json((group, rows): &GroupRows, tails: &EmptyTails) -> Value {
 fn undescribed(groups: &str, error: &ClientError) -> String {
     match error.code() {
         ErrorCode::CoordinatorNotAvailable => {
-            format!("No broker coordinates {groups}. ottla top shows the cause.")
+            format!("No group coordinator is available for {groups}. ottla top shows the cause.")
         }
         _ => format!("The coordinator does not describe {groups}: {error}"),
     }

@@ -59,13 +59,13 @@ pub(crate) const TOOL: Tool = Tool {
 };
 
 async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {
-    let profiles =
-        Profiles::of(console).context("profiles are in the home directory, and HOME is not set")?;
+    let profiles = Profiles::of(console)
+        .context("cannot find the profiles in the home directory, because HOME is not set; set HOME")?;
     let words: Vec<&str> = arguments.words().iter().map(String::as_str).collect();
     match words[..] {
         ["list"] => list(&profiles, arguments.has(&JSON), console),
         ["create", name] if profiles.file(name)?.exists() => {
-            Err(anyhow!("the profile {name} exists; ottla profile update changes it").into())
+            Err(anyhow!("the profile {name} already exists; use ottla profile update to modify it").into())
         }
         ["create", name] => store(&profiles, name, ClientProperties::new(), arguments, console).await,
         ["update", name] => {

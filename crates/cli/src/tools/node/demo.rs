@@ -215,7 +215,7 @@ fn is_opening(client: &ServiceClient, arguments: &Arguments) -> anyhow::Result<b
         thread::sleep(PROBE_PAUSE);
     }
     bail!(
-        "port {port} is in use, but no console answers at {}; name that node's console with --console, start another node with \
+        "port {port} is in use, but no console answers at {}; specify that node's console with --console, start another node with \
          --port, or restart that node with these lines in its file:\n  ottla.console.listener=127.0.0.1:8080\n  \
          ottla.sql.listener=127.0.0.1:8088\n  ottla.query.listener=127.0.0.1:5432",
         client.url()

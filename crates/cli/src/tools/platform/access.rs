@@ -197,7 +197,8 @@ fn write_principal(answer: &Value, console: &mut Console<'_>) -> Result<(), Stop
                 &Vec::from_iter(rows),
             )?;
             if answer["source"] == "group" {
-                "Its members also have the permissions of the groups that contain it in the directory: review one of them."
+                "Its members also have the permissions of the groups that contain it in the directory. To see those \
+                 permissions, check a member with --user."
             } else if answer["allowsWithoutAcls"] == true {
                 "Resources without ACLs are open to all users."
             } else {
@@ -224,7 +225,7 @@ fn write_teams(answer: &Value, console: &mut Console<'_>) -> Result<(), Stop> {
         writeln!(console.out(), "  Users: {}", joined(&team["users"]))?;
     }
     if items(&answer["teams"]).is_empty() {
-        writeln!(console.out(), "There is no team that you may see.")?;
+        writeln!(console.out(), "There are no teams that you have permission to see.")?;
     }
     Ok(())
 }

@@ -202,7 +202,7 @@ async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Sto
             "list does not accept a name, and the other commands require a team name.".to_owned(),
         )),
         ["create", name] if teams.contains_key(name) => {
-            Err(Stop::Message(format!("There is a team {name} already; ottla team change changes it.")))
+            Err(Stop::Message(format!("The team {name} already exists; use ottla team change to modify it.")))
         }
         [command, name] if command != "create" && !teams.contains_key(name) => {
             Err(Stop::Message(format!("There is no team {name}. ottla team list shows those that exist.")))
@@ -224,7 +224,9 @@ async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Sto
             let mut members = members(arguments, name)?;
             let prefix = arguments.value(&PREFIX)?;
             if let Some(prefix) = prefix.filter(|prefix| !teams[name].prefixes.contains(*prefix)) {
-                return Err(Stop::Message(format!("{prefix} is not a prefix of {name}.")));
+                return Err(Stop::Message(format!(
+                    "The team {name} does not own the prefix {prefix}. ottla team list shows its prefixes."
+                )));
             }
             members.extend(prefix.into_iter().flat_map(|prefix| Team::prefix_rules(name, prefix)));
 
@@ -232,7 +234,9 @@ async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Sto
             let namesake = AccessRule::membership(&team, &team);
             match members.iter().find(|member| !rules.contains(member) && **member != namesake) {
                 Some(stranger) => Err(Stop::Message(format!(
-                    "{} is not a member that was added to {name}.",
+                    "{} is not a direct member of the team {name}. If the membership comes from a group, change that group in \
+                     LDAP or your identity provider, or remove the whole group from the team with --group. ottla team list \
+                     shows the direct members.",
                     stranger.principal
                 ))),
                 None if members.is_empty() => {
@@ -288,7 +292,9 @@ fn members(arguments: &Arguments, team: &str) -> Result<BTreeSet<AccessRule>, St
         .into_iter()
         .map(|name| Principal::group(Principal::group_name(name).unwrap_or(name)));
     let member = |member: Principal| match member.name() {
-        "" | "*" => Err(Stop::Usage(format!("{member} cannot be a member: specify each user or group."))),
+        "" | "*" => Err(Stop::Usage(format!(
+            "{member} cannot be a member: empty names and wildcards are not allowed; specify each user or group."
+        ))),
         _ => Ok(AccessRule::membership(&member, &Principal::group(team))),
     };
     users.chain(groups).map(member).collect()

@@ -56,7 +56,8 @@ async fn list(Call { visit, arguments, .. }: Call<'_>) -> Result<Answer, ApiErro
     known.retain(|connector| arguments.matches(&connector["name"]));
     known.sort_by_key(|connector| rows(&connector["failures"]).is_empty());
     let connectors: Value = known.iter().map(summary).collect();
-    Ok(Answer::new(json!({"connectors": connectors})).with_remedy("narrow match, or specify name"))
+    Ok(Answer::new(json!({"connectors": connectors}))
+        .with_remedy("use a more specific match argument, or specify name"))
 }
 
 /// Causes and warnings may quote records, so they are under `value`.

@@ -86,7 +86,7 @@ async fn list(Call { visit, arguments, deadline }: Call<'_>) -> Result<Answer, A
     let answer = Answer::new(json!({"groups": groups, "failures": failures}));
     Ok(answer
         .with_limit(arguments.count("limit").unwrap_or(ROWS_DEFAULT))
-        .with_remedy("narrow match, or raise limit"))
+        .with_remedy("use a more specific match argument, or raise limit"))
 }
 
 async fn explain(Call { visit, arguments, deadline }: Call<'_>) -> Result<Answer, ApiError> {

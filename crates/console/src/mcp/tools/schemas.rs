@@ -31,7 +31,9 @@ async fn get(Call { visit, arguments, .. }: Call<'_>) -> Result<Answer, ApiError
         let known = visit.get(&["schemas"], &[]).await?;
         let subjects: Vec<&Value> =
             rows(&known["subjects"]).iter().filter(|name| arguments.matches(name)).collect();
-        return Ok(Answer::new(json!({"subjects": subjects})).with_remedy("narrow match"));
+        return Ok(
+            Answer::new(json!({"subjects": subjects})).with_remedy("use a more specific match argument")
+        );
     };
     let known = visit.get(&["schemas", subject], &[]).await?;
     let version =

@@ -129,7 +129,9 @@ async fn question(call @ Call { visit, arguments, .. }: Call<'_>) -> Result<Answ
     let sql = arguments.name("statement");
     check_question(sql, &QUESTION_STARTS, "run_sql").map_err(ApiError::bad_request)?;
     let asked = ask_question(&visit.context, sql, arguments.count("limit").unwrap_or(ROWS_DEFAULT))?;
-    let late = |_| ApiError::new(503, "the time ran out; a lower bound on _time makes a query read less");
+    let late = |_| {
+        ApiError::new(503, "the time ran out; add a lower bound on _time so that the query reads less data")
+    };
     let answer = timeout_at(call.query_deadline(None), asked).await.map_err(late)??;
     let table = Table {
         headers: answer.columns.iter().map(|(name, kind)| format!("{name} {kind}")).collect(),
@@ -209,7 +211,7 @@ fn description(context: &Context, mut entity: Value) -> Result<Value, ApiError> 
     };
     tidy(&mut shown);
     if !shown.is_object() {
-        return Err(ApiError::new(502, "the SQL server has not described anything"));
+        return Err(ApiError::new(502, "the SQL server returned no description"));
     }
     shown["language"] = "streaming".into();
     Ok(shown)

@@ -38,7 +38,7 @@ async fn list(Call { visit, arguments, .. }: Call<'_>) -> Result<Answer, ApiErro
     let answer = Answer::new(json!({"topics": topics, "failures": known["failures"]}));
     Ok(answer
         .with_limit(arguments.count("limit").unwrap_or(ROWS_DEFAULT))
-        .with_remedy("narrow match, or raise limit"))
+        .with_remedy("use a more specific match argument, or raise limit"))
 }
 
 fn summary(topic: &Value) -> Value {

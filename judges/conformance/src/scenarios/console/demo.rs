@@ -152,7 +152,7 @@ fn pin(browser: &Browser) -> anyhow::Result<()> {
     browser.write("Title", "Orders by city")?;
     browser.write("Query", "DROP STREAM demo_orders;")?;
     browser.click("Save")?;
-    browser.see("a tile only reads")?;
+    browser.see("a tile is read-only")?;
     browser.write("Query", QUERY)?;
     browser.click("Save")?;
     browser.see("Orders by city")?;

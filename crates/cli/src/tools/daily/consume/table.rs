@@ -88,7 +88,7 @@ impl RecordTable {
 }
 
 fn spool_failure(error: std::io::Error) -> anyhow::Error {
-    anyhow::Error::from(error).context("cannot keep the rows in a temporary file")
+    anyhow::Error::from(error).context("cannot buffer the rows in a temporary file")
 }
 
 /// The value if it is an object of JSON, else an object with the value as its one field.

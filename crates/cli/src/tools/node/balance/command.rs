@@ -83,7 +83,7 @@ impl<'a> Command<'a> {
         } else if slowest > self.rate {
             writeln!(
                 console.out(),
-                "That is more than --throttle, under which the busiest partition would never catch up."
+                "That rate exceeds --throttle, because the busiest partition would never catch up at the specified rate."
             )?;
         }
         let brokers = self.throttle.brokers_with_own_rate();

@@ -51,7 +51,10 @@ pub(super) async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Res
         .into());
     }
     if command.survey.live_brokers() == live {
-        return Err(anyhow!("nothing has changed, since no other broker runs").into());
+        return Err(anyhow!(
+            "nothing has changed, since no other broker is running; start or add a broker first"
+        )
+        .into());
     }
     if !plan.obstacles.is_empty() {
         writeln!(console.out(), "Some partitions will stay:\n{}\n", report::obstacles(&plan))?;
@@ -88,7 +91,10 @@ pub(super) async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Res
         // A topic may have come since the cordon has gone.
         let survey = Box::pin(Survey::take(&command.admin)).await?;
         if let Some(partition) = nodes.iter().find_map(|id| survey.partitions_on(*id).next()) {
-            return Err(anyhow!("{partition} has just got a replica on {named}; run this again").into());
+            return Err(anyhow!(
+                "a replica of {partition} was just assigned to {named}; run this command again"
+            )
+            .into());
         }
     }
     write_next_steps(console, &command, &nodes, arguments.has(&UNREGISTER)).await

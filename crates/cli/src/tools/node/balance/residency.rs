@@ -204,7 +204,8 @@ impl Findings {
             for (broker, partitions) in replicas_of(survey, topic) {
                 if !survey.cluster.may_hold(broker, topic) {
                     self.breaches.push(format!(
-                        "{topic} must stay in {region}, but broker {broker} with {} has {} of it: {}. `ottla balance` moves that.",
+                        "{topic} must stay in {region}, but broker {broker} with {} has {} of it: {}. Run `ottla balance` to move \
+                         the data into the region.",
                         rack_text(rack_of(survey, broker)),
                         size(partitions.iter().map(|id| survey.size_on(broker, id)).sum()),
                         listed(&partitions)

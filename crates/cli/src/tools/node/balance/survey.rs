@@ -195,7 +195,9 @@ impl Survey {
         match errors.filter(|error| error.code() == ErrorCode::TopicAuthorizationFailed).count() {
             0 => Ok(()),
             count => {
-                bail!("this user may not see {count} of the topics; a plan needs DESCRIBE on all of them")
+                bail!(
+                    "this user may not see {count} of the topics; planning requires the DESCRIBE permission on all topics"
+                )
             }
         }
     }

@@ -77,7 +77,7 @@ fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {
     let level = log_level::of_loggers(variables.get("KAFKA_LOG4J_LOGGERS").map_or("", String::as_str));
     let text = configuration(variables, &FILES)?;
     fs::write(file, text).with_context(|| {
-        format!("{file} file not writable; the user of the container needs the group 0, as appuser has it")
+        format!("{file} file not writable; run the container as a user in the group 0, such as appuser")
     })?;
     if arguments.has(&CONFIGURE_ONLY) {
         return Ok(());

@@ -50,8 +50,8 @@ pub(super) enum SettingError {
     )]
     AdvertisedController,
     #[error(
-        "KAFKA_OPTS environment variable not set. An advertised listener uses SASL, so its users must be known: \
-         KAFKA_OPTS=-Djava.security.auth.login.config=FILE names them"
+        "KAFKA_OPTS environment variable not set. An advertised listener uses SASL, which requires a JAAS file: \
+         set KAFKA_OPTS=-Djava.security.auth.login.config=FILE"
     )]
     NoLogins,
     #[error(

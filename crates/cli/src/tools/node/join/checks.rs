@@ -107,7 +107,7 @@ pub(super) fn fits(config: &ServerConfig, cluster: &Cluster) -> anyhow::Result<(
 pub(super) fn may_vote(id: i32, cluster: &Cluster) -> anyhow::Result<()> {
     ensure!(
         cluster.has_dynamic_voters || cluster.membership.voter(id).is_some(),
-        "node {id} cannot become a controller: the voters of this cluster are fixed by controller.quorum.voters; join as a broker alone"
+        "node {id} cannot become a controller: the voters of this cluster are fixed by controller.quorum.voters; join as a broker only"
     );
     Ok(())
 }

@@ -46,10 +46,10 @@ impl Cluster {
              the Describe permission on the cluster",
         )?;
         let features =
-            admin.describe_features(None).await.context("the cluster does not describe its features")?;
+            admin.describe_features(None).await.context("cannot describe the cluster's features")?;
         let kraft_version =
             features.finalized.and_then(|finalized| finalized.levels.get("kraft.version").copied());
-        let topics = describe_all_topics(admin).await.context("the cluster does not describe its topics")?;
+        let topics = describe_all_topics(admin).await.context("cannot describe the cluster's topics")?;
         let model = Model::describe(admin, &membership, &contact).await?;
         let has_dynamic_voters = kraft_version.is_some_and(|(_, level)| level > 0);
         Ok(Self { contact, membership, has_dynamic_voters, topics, model })

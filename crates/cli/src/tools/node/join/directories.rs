@@ -47,7 +47,7 @@ impl<'a> Directories<'a> {
 
     fn verify(&self, cluster_id: &str, node_id: Option<i32>) -> anyhow::Result<()> {
         if let Some((dir, error)) = self.found.failed.first_key_value() {
-            bail!("{dir} cannot be read, and may hold data: {error}");
+            bail!("{dir} cannot be read, and may contain data: {error}");
         }
         let dir = |path: &Path| path.parent().unwrap_or(path).display().to_string();
         self.found.verify(ExpectedNode { cluster_id: Some(cluster_id), node_id }).map_err(|error| match error {

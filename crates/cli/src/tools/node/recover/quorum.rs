@@ -222,7 +222,7 @@ fn lost_voters(survivor: &Survivor) -> anyhow::Result<BTreeSet<i32>> {
     ensure!(
         running.is_empty(),
         "nothing has changed, since these voters still run: {}. If they are a majority with this node, start it. Otherwise stop them, \
-         and name the nodes whose data are lost with --lost",
+         and specify the nodes whose data are lost with --lost",
         id_list(running)
     );
     Ok(others)

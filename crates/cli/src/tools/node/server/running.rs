@@ -258,7 +258,7 @@ async fn end_at_signal(signals: &mut StopSignals, started: oneshot::Receiver<Inf
         biased;
         _ = started => {}
         signal = signals.next() => {
-            tracing::info!(%signal, "ending before the node has started");
+            tracing::info!(%signal, "exiting before the node has started");
             exit(signal.exit_status().into());
         }
     }

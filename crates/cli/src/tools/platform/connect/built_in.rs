@@ -89,11 +89,14 @@ pub(super) async fn take_over(
         rest.exchange("POST", HAND_OVER, None, PATIENCE).await
     {
         return Err(anyhow!(
-            "the node keeps its connectors, since {message}: choose another port with --port"
+            "the node did not hand over its connectors, since {message}: choose another port with --port"
         )
         .into());
     }
-    writeln!(console.out(), "The node leaves its connectors to Apache's worker until it starts again.")?;
+    writeln!(
+        console.out(),
+        "The node hands its connectors over to Apache's worker until the node restarts."
+    )?;
     console.flush()?;
     let limit = Instant::now() + PATIENCE;
     while TcpListener::bind(host).is_err() {

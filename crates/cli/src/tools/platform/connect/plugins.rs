@@ -35,7 +35,7 @@ pub(super) fn install(
     names.iter().try_for_each(|name| check_name(name))?;
     for name in names {
         if catalog::by_name(name).is_some_and(is_built_in) {
-            writeln!(console.out(), "{name} runs without being installed. Apache's worker needs it:")?;
+            writeln!(console.out(), "{name} is built in. Only Apache's worker requires it to be installed:")?;
         }
         writeln!(console.out(), "Installing {name}…")?;
         console.flush()?;
@@ -137,7 +137,7 @@ fn show_plugins(
     if usable.is_empty() {
         let cause = match broken.first() {
             Some(broken) => format!("{} does not load; a jar that it needs may be missing", broken.class),
-            None => "its jars hold no connector, converter, transform or other plugin".to_owned(),
+            None => "its jars contain no connector, converter, transform or other plugin".to_owned(),
         };
         return Err(anyhow!("{name} was not installed: {cause}").into());
     }

@@ -154,7 +154,7 @@ fn address(name: &str, config: &Value, is_built_in: bool) -> Result<(String, Str
     }
     if topic.contains("${") || value("topic.prefix").contains("${") {
         return Err(format!(
-            "the topic for signals of {name} has a variable, whose value only the worker knows: {topic}"
+            "the topic for signals of {name} contains a variable that only the worker can resolve: {topic}"
         ));
     }
     Ok((topic, value("topic.prefix").to_owned()))

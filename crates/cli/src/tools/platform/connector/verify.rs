@@ -85,7 +85,10 @@ fn lines(table: &Value) -> String {
     }
     let mut lines = match (table["differing"].as_u64().unwrap_or_default(), table["is_counted"] == true) {
         (0, _) if table["state"] == "unknown" => {
-            format!("{topic}: equal only in what events can hold, rows: {}", table["rows"])
+            format!(
+                "{topic}: equal as far as change events can represent the values, rows: {}",
+                table["rows"]
+            )
         }
         (0, _) => format!("{topic}: equal, rows: {}", table["rows"]),
         (count, is_counted) => {

@@ -35,7 +35,7 @@ impl Readers {
         let mut readers = self.of(topics);
         readers.retain(|reader| !has_sql || reader.starts_with("connector "));
         if !readers.is_empty() {
-            writeln!(out, "Not reached, and may have copies of the records:")?;
+            writeln!(out, "The erasure does not cover these readers, which may have copies of the records:")?;
             readers.iter().try_for_each(|reader| writeln!(out, "  {reader}"))?;
         }
         notes.extend([&self.sources, &self.connectors].into_iter().filter_map(|answer| answer.clone().err()));

@@ -71,7 +71,7 @@ impl Services {
                 // An SQL server that was never used would start.
                 if !is_expected && sees_all {
                     return Peer {
-                        client: Err("the cluster shows no sign of one".to_owned()),
+                        client: Err("none was detected in the cluster".to_owned()),
                         is_expected,
                         may_exist: false,
                     };
@@ -82,7 +82,7 @@ impl Services {
                 match peer.call(target, None, TIMEOUT).await {
                     Ok(info)
                         if info.pointer(id_at).and_then(Value::as_str) == cluster.cluster_id.as_deref() => {}
-                    Ok(_) => peer.client = Err("the one that answers is not of this cluster".to_owned()),
+                    Ok(_) => peer.client = Err("the one that responds belongs to another cluster".to_owned()),
                     Err(cause) => peer.client = Err(cause),
                 }
                 peer

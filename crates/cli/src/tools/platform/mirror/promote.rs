@@ -150,7 +150,8 @@ impl Promotion<'_, '_> {
         if !open.is_empty() {
             let (committed, aborted) = (request.transactions.len(), open.len() - request.transactions.len());
             notes.push(format!(
-                "of the open transactions, {committed} were committed, as in another partition, and {aborted} aborted; each may have come across only in part"
+                "of the open transactions, {committed} were committed, as in another partition, and {aborted} aborted; \
+                 each may have been mirrored only in part"
             ));
         }
         self.report(&before, &stopped, began.elapsed(), &notes)?;
@@ -193,7 +194,7 @@ impl Promotion<'_, '_> {
     }
 
     fn interrupted(&self, reason: &str) -> Stop {
-        anyhow!("the topics no longer follow and are still read-only, since {reason}\nRun this command again to finish.").into()
+        anyhow!("the topics are no longer mirrored but are still read-only, since {reason}\nRun this command again to finish.").into()
     }
 
     /// The open transactions that another partition shows to be committed.

@@ -149,7 +149,9 @@ async fn masks_of(admin: &Admin) -> anyhow::Result<Masks> {
         Err(ReviewError::Client(error)) if error.code() == ErrorCode::UnsupportedVersion => {
             Ok(Masks::default())
         }
-        Err(error) => Err(error).context("cannot ask which fields are hidden"),
+        Err(error) => {
+            Err(error).context("cannot read the field masks (ottla.console.masks) from the cluster")
+        }
     }
 }
 

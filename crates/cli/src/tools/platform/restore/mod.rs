@@ -146,8 +146,9 @@ async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Sto
     };
     let overviews = target::overviews(&mirror).await?;
     let orders = orders_of(&mirror.admin).await;
-    let orders = orders
-        .map_err(|cause| anyhow!("nothing is restored: cannot read the orders of ottla forget: {cause}"))?;
+    let orders = orders.map_err(|cause| {
+        anyhow!("nothing is restored: cannot read the erasure orders of ottla forget: {cause}")
+    })?;
     asked.add_orders(orders.clone());
     let (name, mut plan) = Box::pin(unfinished_or(asked, arguments, &backup, &overviews, &orders)).await?;
     let name = name.to_string();

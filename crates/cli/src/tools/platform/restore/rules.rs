@@ -51,7 +51,8 @@ fn inherit(topic: &mut PlannedTopic, replaced: &BTreeMap<KafkaString, KafkaStrin
             let (name, own, other) = (&topic.new_name, topic.region(), Region::stored(Some(value)));
             ensure!(
                 !own.intersection(&other).is_nowhere(),
-                "nothing is restored: {name} must stay in {own}, and the empty topic here in {other}; delete that one, or use --rename"
+                "nothing is restored: {name} must stay in {own}, but the existing empty topic must stay in {other}; \
+                 delete the existing topic, or use --rename"
             );
             topic.follow_region(&other);
         } else if !topic.configs.iter().any(|config| config.key == *key && config.is_own) {

@@ -376,7 +376,7 @@ impl<'a> Target<'a> {
         let used = self.used(&replaced).await?;
         if !used.is_empty() {
             bail!(
-                "these topics have got records meanwhile: {}; stop their producers, and delete them",
+                "these topics have received records in the meantime: {}; stop their producers, and delete them",
                 listed(used)
             );
         }

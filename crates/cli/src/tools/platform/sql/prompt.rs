@@ -70,7 +70,7 @@ impl Prompt {
         let Some(history) = &self.history else { return Ok(()) };
         let directory = history.parent().map_or(Ok(()), fs::create_dir_all);
         let saved = directory.map_err(ReadlineError::from).and_then(|()| self.editor.append_history(history));
-        saved.with_context(|| format!("the statements cannot be kept in {}", history.display()))
+        saved.with_context(|| format!("cannot save the statement history to {}", history.display()))
     }
 }
 

@@ -70,7 +70,7 @@ fn check_node(config: &ServerConfig, dirs: &[&str], findings: &mut Findings) {
     let cluster_id = cluster_id.as_deref().unwrap_or("ID");
     for dir in &found.empty {
         findings.stop(format!(
-            "{dir} is not formatted, since it has no meta.properties: bring its disk back, or, if it is new, run \
+            "{dir} is not formatted, since it has no meta.properties: mount its disk again, or, if it is new, run \
              `ottla storage format --ignore-formatted --cluster-id {cluster_id} --config FILE`"
         ));
     }
@@ -149,7 +149,7 @@ fn check_owners(dir: &Path, user: NodeUser, findings: &mut Findings) {
     };
     if let NodeUser::Other(_) = user {
         findings.note(format!(
-            "{} belongs to {name}. Start the node as {name}, too: files of root would stop Apache Kafka later.",
+            "{} belongs to {name}. Start the node as {name}, too: files owned by root would later prevent Apache Kafka from starting.",
             dir.display()
         ));
     }

@@ -9,7 +9,7 @@ use super::findings::Findings;
 const CONSEQUENCES: &[(&str, &str)] = &[
     (
         "sasl.server.callback.handler.class",
-        "clients whose passwords only this class knows cannot log in; list them as user_NAME in sasl.jaas.config, or use SCRAM",
+        "clients that authenticate only through this class cannot log in; list them as user_NAME in sasl.jaas.config, or use SCRAM",
     ),
     (
         "sasl.client.callback.handler.class",

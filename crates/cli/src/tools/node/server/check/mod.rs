@@ -70,7 +70,7 @@ fn check<'a>(
     if let Err(error) =
         super::platform::read_rules(keys.console_roles.as_deref(), keys.console_masks.as_deref())
     {
-        findings.stop(format!("the console would stay closed: {error}"));
+        findings.stop(format!("the console would not start: {error}"));
     }
     certificates::check(&config, findings);
     file::compare(&written, &config, findings);

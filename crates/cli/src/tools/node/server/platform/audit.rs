@@ -60,7 +60,7 @@ impl AuditWriter {
             match self.write_all().await {
                 Ok(()) => {
                     if self.problem.take().is_some() {
-                        tracing::info!("the audit log is written again");
+                        tracing::info!("writing to the audit log has resumed");
                     }
                     self.audit.changed().await;
                 }
@@ -68,7 +68,7 @@ impl AuditWriter {
                     if self.problem.as_ref() != Some(&problem) {
                         tracing::error!(
                             problem,
-                            "the audit log cannot be written; its entries wait in memory"
+                            "the audit log cannot be written; its entries are buffered in memory"
                         );
                     }
                     (self.problem, self.producer) = (Some(problem), None);
@@ -83,7 +83,9 @@ impl AuditWriter {
         self.audit.end_counts();
         let _ = timeout(LAST_WRITE_MAX, self.write_all()).await;
         while let records @ [_, ..] = &self.records()[..] {
-            records.iter().for_each(|(_, record)| tracing::warn!(record, "the audit log lacks this entry"));
+            records.iter().for_each(|(_, record)| {
+                tracing::warn!(record, "this entry could not be written to the audit log")
+            });
             self.pass(records.len());
         }
     }

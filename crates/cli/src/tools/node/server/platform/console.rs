@@ -248,7 +248,7 @@ pub(in super::super) fn read_rules(
     let masks = masks.unwrap_or_default().parse();
     let masks: Masks = masks.map_err(|error| format!("ottla.console.masks: {error}"))?;
     if roles == Roles::default() && !masks.is_empty() {
-        let problem = "ottla.console.masks hides fields from all but administrators, and without ottla.console.roles everyone is one: \
+        let problem = "ottla.console.masks hides fields from all but administrators, and without ottla.console.roles every user is an administrator: \
                        set ottla.console.roles=operate:*;administer:NAME";
         return Err(problem.to_owned());
     }

@@ -86,7 +86,7 @@ impl Questions for ConsoleQuestions {
         let service = self.0.clone();
         Box::pin(async move {
             if let Err(error) = Box::pin(follow_views(&service, &caller, &sql, &changed)).await {
-                tracing::debug!(%error, "a tile does not follow its views");
+                tracing::debug!(%error, "a tile cannot subscribe to changes of its views");
             }
         })
     }

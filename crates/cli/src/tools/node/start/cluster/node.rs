@@ -39,7 +39,8 @@ impl Node {
         let file = File::options().create(true).append(true).open(&log);
         let file = file.with_context(|| format!("cannot write {}", log.display()))?;
         let socket = format!("ottla-{}-{id}", self::id());
-        let supervisor = supervisor(&socket).context("cannot listen to the nodes")?;
+        let supervisor =
+            supervisor(&socket).context("cannot create the socket for the nodes' status notifications")?;
         let mut command = Command::new(binary);
         command.arg("server").arg(&configuration).args(options);
         command.env(PARENT, self::id().to_string()).env(SUPERVISOR_SOCKET, format!("@{socket}"));

@@ -96,7 +96,7 @@ impl Nodes {
                 return Ok(None);
             }
             for node in &mut self.nodes {
-                if node.ended().context("cannot tell whether a node runs")?.is_some() {
+                if node.ended().context("cannot check whether a node's process is running")?.is_some() {
                     let (log, words) = (node.log.display(), node.last_log_lines(LOG_LINES_SHOWN));
                     return Err(anyhow!("node {} has not started; {log} ends in:\n{words}", node.id).into());
                 }
@@ -114,7 +114,10 @@ impl Nodes {
 
     fn print_ended_nodes(&mut self, console: &mut Console<'_>) -> Result<(), Stop> {
         for node in &mut self.nodes {
-            let Some(status) = node.ended().context("cannot tell whether a node runs")? else { continue };
+            let Some(status) = node.ended().context("cannot check whether a node's process is running")?
+            else {
+                continue;
+            };
             let configuration = node.configuration.display();
             writeln!(console.out(), "Node {}, process {}, has ended: {status}", node.id, node.process())?;
             writeln!(console.out(), "  Start it again: ottla server {configuration}")?;
@@ -132,7 +135,7 @@ impl Nodes {
         let long_wait_at = Instant::now() + LONG_WAIT;
         loop {
             for node in &mut self.nodes {
-                node.ended().context("cannot tell whether a node runs")?;
+                node.ended().context("cannot check whether a node's process is running")?;
             }
             if self.nodes.iter().all(Node::has_ended) {
                 return if is_killing { Err(Stop::Status(1)) } else { Ok(()) };
