@@ -212,7 +212,7 @@ def check_member(cluster: Cluster) -> Iterator[str]:
 
     ottla("export shop --prefix shop --profile production")
     acls = Path("shop/acls.yaml").read_text()
-    expect(ottla("export shop --prefix shop --force --profile ann"), "acls.yaml stays")
+    expect(ottla("export shop --prefix shop --force --profile ann"), "acls.yaml was not overwritten")
     assert Path("shop/acls.yaml").read_text() == acls
 
     yield "completion offers profiles, and the topics of the profile's user"
