@@ -99,10 +99,7 @@ impl Positions {
             of_group.extend(found?.map(|found| (partition, position(found))));
         }
         let is_current = |partition: &TopicPartition| {
-            let stamp = of_group.get(partition).and_then(|position| Stamp::read(&position.metadata));
-            stamp.is_some_and(|stamp| {
-                stamp.era.home == topics.home && stamp.topic.id == topics.of(&partition.topic).id
-            })
+            of_group.get(partition).is_some_and(|position| self.is_of_this_topic(partition, position))
         };
         let mut commits =
             if partitions.iter().all(is_current) { Vec::new() } else { self.read_journal().await? };
@@ -230,6 +227,13 @@ impl Positions {
         let topic = self.topics.of(&partition.topic);
         let epoch = self.epochs.get(self.place(partition).0).copied().unwrap_or(0);
         Stamp { era: self.era, partitions: topic.partitions, epoch, topic: topic.mark() }
+    }
+
+    /// Whether a position was committed for the topic as it is now, and not for a predecessor or the original of a copy.
+    pub(super) fn is_of_this_topic(&self, partition: &TopicPartition, position: &Position) -> bool {
+        Stamp::read(&position.metadata).is_some_and(|stamp| {
+            stamp.era.home == self.topics.home && stamp.topic.id == self.topics.of(&partition.topic).id
+        })
     }
 
     /// The open transaction has written a record at this offset.

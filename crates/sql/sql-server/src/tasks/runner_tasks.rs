@@ -269,6 +269,11 @@ impl RunnerTasks {
             self.add_task(number, task);
         }
         job.processor().open(self, &mut starts).await?;
+        for (partition, position) in &starts.positions {
+            if self.positions.is_of_this_topic(partition, position) {
+                self.purge.resume(partition, &position.metadata);
+            }
+        }
         self.offsets
             .extend(starts.positions.into_iter().map(|(partition, position)| (partition, position.offset)));
         if partitions.is_empty() {
@@ -855,6 +860,7 @@ impl RunnerTasks {
                     self.tasks.get(&partition.partition).map(Task::times_text).unwrap_or_default();
                 times.extend(self.views.get(&partition.partition).map(|task| task.progress.to_string()));
                 times.push_str(&self.positions.stamp(partition).to_string());
+                times.extend(self.purge.oldest_mark(partition).map(ToString::to_string));
                 if !self.job.plan.models.is_empty() {
                     let kept = self.answered.get(partition).filter(|(committed, _)| committed == offset);
                     let since = kept.map_or_else(|| self.job.models.position(), |(_, since)| *since);
@@ -949,7 +955,7 @@ impl RunnerTasks {
         let repartitions = &self.job.topics[self.job.plan.inputs.len()..];
         let is_repartition = |topic: &str| repartitions.iter().any(|other| other == topic);
         let committed = self.offsets.iter().filter(|(partition, _)| is_repartition(&partition.topic));
-        self.purge.poll(&self.admin, committed, now);
+        self.purge.poll(&self.admin, committed, now, ottla_io::now_ms());
     }
 
     /// Whether the transaction must be committed now, even if records are left. Otherwise it could time out each time.
