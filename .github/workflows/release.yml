@@ -37,6 +37,8 @@ jobs:
     timeout-minutes: 360
     env:
       ARCHITECTURE: ${{ matrix.architecture }}
+      DEBFULLNAME: ${{ vars.DEBFULLNAME }}
+      DEBEMAIL: ${{ vars.DEBEMAIL }}
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
@@ -76,6 +78,17 @@ jobs:
           name: image-${{ matrix.platform }}
           path: target/image/ottla.tar
           if-no-files-found: error
+      # The GNU licences of the image's shell and libraries require that their source code is offered with it.
+      - name: Download the source code of the image's Debian packages
+        run: |
+          sed -i 's/^Types: deb$/Types: deb deb-src/' /etc/apt/sources.list.d/debian.sources
+          apt-get update
+          packaging/container/sources target/image/files "target/image/ottla-image-sources-${{ matrix.platform }}.tar"
+      - uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
+        with:
+          name: sources-${{ matrix.platform }}
+          path: target/image/ottla-image-sources-*.tar
+          if-no-files-found: error
 
   publish:
     needs: [tests, evidence, files, image]
@@ -92,8 +105,8 @@ jobs:
       - uses: actions/download-artifact@3e5f45b2cfb9172054b4087a40e8e0b5a5461e7c # v8.0.1
       - name: Start a node from the image
         run: |
-          skopeo copy oci-archive:image-amd64/ottla.tar docker-daemon:ottla:candidate
-          docker run --detach --name node ottla:candidate
+          docker load --input image-amd64/ottla.tar
+          docker run --detach --name node "ottla:${GITHUB_REF_NAME#v}"
           docker exec node ottla topics --create --topic hello --timeout 60s
       - name: Publish the image for both architectures
         run: |
@@ -109,4 +122,4 @@ jobs:
           # Both lists have the sum of install.sh.
           sort --unique files-*/SHA256SUMS > SHA256SUMS
           notes="See the [changelog]($GITHUB_SERVER_URL/$GITHUB_REPOSITORY/blob/$GITHUB_REF_NAME/CHANGELOG.md)."
-          gh release create "$GITHUB_REF_NAME" --verify-tag --notes "$notes" SHA256SUMS files-x86_64/install.sh files-*/ottla*
+          gh release create "$GITHUB_REF_NAME" --verify-tag --notes "$notes" SHA256SUMS files-x86_64/install.sh files-*/ottla* sources-*/*.tar

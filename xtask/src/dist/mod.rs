@@ -42,6 +42,10 @@ const SUMS: &str = "SHA256SUMS";
 pub(crate) fn run(options: &Options) -> anyhow::Result<()> {
     if let Some(tag) = &options.tag {
         ensure!(*tag == format!("v{VERSION}"), "the tag is {tag}, but the version of this tree is {VERSION}");
+        ensure!(
+            package::named_maintainer().is_some(),
+            "a published Debian package needs a maintainer with a working address; set DEBFULLNAME and DEBEMAIL"
+        );
     }
     let architectures = options.architecture.map_or_else(|| Architecture::ALL.to_vec(), |one| vec![one]);
     toolchain::check(&architectures)?;

@@ -36,6 +36,7 @@ pub(super) fn build(architecture: Architecture) -> anyhow::Result<PathBuf> {
         build.args(["--profile", PROFILE_OF_RELEASES, "--target", &format!("{target}.{GLIBC}")]);
         // Zig removes all symbols even if only debug information shall go, and backtraces need the names of functions.
         build.env("CARGO_PROFILE_DIST_STRIP", "none");
+        build.env("OTTLA_PACKED_RELOCATIONS", "no");
         if architecture == Architecture::Aarch64 {
             // Its kernels have pages of 4, 16 or 64 KiB, and jemalloc starts on those up to the size that it is built for.
             build.env("JEMALLOC_SYS_WITH_LG_PAGE", "16");

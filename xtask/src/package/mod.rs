@@ -253,9 +253,15 @@ impl Staging<'_> {
     }
 }
 
-/// Whoever has made the packaged commit is responsible for the package.
+/// Whoever has made the packaged commit is responsible for the package, unless the environment names someone else.
 fn maintainer() -> anyhow::Result<String> {
-    commit("%cn <%ce>")
+    named_maintainer().map_or_else(|| commit("%cn <%ce>"), Ok)
+}
+
+/// The maintainer in the variables that Debian's own tools read.
+pub(crate) fn named_maintainer() -> Option<String> {
+    let variable = |name| std::env::var(name).ok().filter(|value| !value.is_empty());
+    Some(format!("{} <{}>", variable("DEBFULLNAME")?, variable("DEBEMAIL")?))
 }
 
 /// The output of `git log` for the packaged commit.

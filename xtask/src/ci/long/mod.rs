@@ -29,6 +29,9 @@ use shard::Shard;
 
 const SHARDS: &str = "judges/shards.tsv";
 
+/// Stands in the ledger for the profile of a binary that `--ottla` has named.
+const FILE_PROFILE: &str = "file";
+
 /// With less free disk, no further shard starts: it would fail for a misleading cause.
 const FREE_GIB_MIN: u64 = 5;
 
@@ -104,7 +107,7 @@ fn binary(options: &Options) -> anyhow::Result<(PathBuf, &'static str)> {
         Some(file) => {
             // `.ci/run` has left the folder to which a relative path refers.
             let file = PathBuf::from(env::var_os("OTTLA_CI_SOURCE").unwrap_or_default()).join(file);
-            (file.canonicalize().with_context(|| format!("cannot find {}", file.display()))?, "file")
+            (file.canonicalize().with_context(|| format!("cannot find {}", file.display()))?, FILE_PROFILE)
         }
         None if uses_gate_binary(options) => (of_gate, "dev"),
         None => {

@@ -8,7 +8,7 @@ use clap::Args;
 
 use super::ledger::{Ledger, Row, Verdict};
 use super::shard::{self, Shard};
-use super::{SHARDS, current_commit, has_passed_since, maturity};
+use super::{FILE_PROFILE, SHARDS, current_commit, has_passed_since, maturity};
 use crate::shell;
 
 #[derive(Debug, Args)]
@@ -16,9 +16,9 @@ pub(crate) struct Options {
     /// Make this commit the release candidate
     #[arg(long, value_name = "COMMIT", conflicts_with = "check")]
     candidate: Option<String>,
-    /// First run the soak test for two hours with this optimised binary, and record its result
-    #[arg(long, value_name = "FILE", conflicts_with = "check")]
-    soak: Option<String>,
+    /// First run the soak test for two hours with a release build, and record its result
+    #[arg(long, conflicts_with = "check")]
+    soak: bool,
     /// Write nothing, and fail unless the pages are current and all shards have passed on the candidate
     #[arg(long)]
     check: bool,
@@ -35,15 +35,18 @@ const SOAK: &str = "judges/soak.txt";
 const SOAK_MINUTES: &str = "120";
 
 /// What the files of a release are built from.
-const PRODUCT: [&str; 8] = [
+const PRODUCT: [&str; 11] = [
     "crates",
     "packaging",
     "Cargo.toml",
     "Cargo.lock",
     "rust-toolchain.toml",
     ".cargo",
+    "judges/training",
     "xtask/src/dist",
+    "xtask/src/image.rs",
     "xtask/src/package",
+    "xtask/src/programs.rs",
 ];
 
 /// The README's table is between these lines.
@@ -60,8 +63,8 @@ pub(crate) fn run(options: &Options) -> anyhow::Result<()> {
         let commit = shell::git(&["rev-parse", "--verify", "--short=8", commit])?;
         fs::write(shell::root().join(CANDIDATE), format!("{}\n", commit.trim()))?;
     }
-    if let Some(binary) = &options.soak {
-        soak(binary)?;
+    if options.soak {
+        soak()?;
     }
     let candidate = read(CANDIDATE)?;
     let candidate = candidate.trim();
@@ -74,7 +77,7 @@ pub(crate) fn run(options: &Options) -> anyhow::Result<()> {
         ensure_no_later_change(candidate)?;
         ensure!(
             figures.is_some(),
-            "the soak test has not passed on {candidate} or later; run cargo xtask release --soak FILE"
+            "the soak test has not passed on {candidate} or later; run cargo xtask release --soak"
         );
     }
 
@@ -82,7 +85,7 @@ pub(crate) fn run(options: &Options) -> anyhow::Result<()> {
     let mut ledger = Ledger::default();
     ledger.merge(&read(LEDGER)?).context(LEDGER)?;
     let missing: Vec<&Shard> =
-        shards.iter().filter(|shard| !has_passed_since(&ledger.row(shard), candidate)).collect();
+        shards.iter().filter(|shard| !qualifies(&ledger.row(shard), candidate)).collect();
 
     let features = read(FEATURES)?;
     let features = maturity::parse(&features, &shards).context(FEATURES)?;
@@ -115,10 +118,20 @@ fn ensure_no_later_change(candidate: &str) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn soak(binary: &str) -> anyhow::Result<()> {
+/// The commit of a row says nothing about a binary that `--ottla` has named.
+fn qualifies(row: &Row, candidate: &str) -> bool {
+    row.profile != FILE_PROFILE && has_passed_since(row, candidate)
+}
+
+fn soak() -> anyhow::Result<()> {
     let commit = current_commit()?;
+    ensure!(
+        !commit.ends_with('+'),
+        "a soak test with uncommitted changes does not qualify; commit them first"
+    );
+
     let mut xtask = Command::new(env::current_exe()?);
-    shell::run(xtask.args(["conformance", "soak", "--ottla", binary]).env("SOAK_MINUTES", SOAK_MINUTES))?;
+    shell::run(xtask.args(["conformance", "soak"]).env("SOAK_MINUTES", SOAK_MINUTES))?;
 
     let figures = fs::read_to_string(shell::target_dir().join("conformance/scenarios/soak/soak/figures.md"))?;
     Ok(fs::write(shell::root().join(SOAK), format!("{commit}\n{figures}"))?)
@@ -152,15 +165,23 @@ fn results_page(shards: &[Shard], ledger: &Ledger, candidate: &str, passed: usiz
         "# Test results\n\n\
          This page lists the last result of each shard of [the long test run](../internals/long-run.md). `cargo xtask release` generates it.\n\n\
          The candidate for Ottla {VERSION} is the commit `{candidate}`. **{passed} of {} shards have passed on that commit or a later one.**\n\
-         A `+` marks a run with uncommitted changes, which does not qualify. [`shards.tsv`](../../{SHARDS}) has the command of each shard.\n\n\
-         | Shard | Result | Date | Commit | Seconds | Note |\n| --- | --- | --- | --- | --- | --- |\n",
+         A `+` marks a run with uncommitted changes, and the build `file` a binary of unknown origin. Neither qualifies. [`shards.tsv`](../../{SHARDS}) has the command of each shard.\n\n\
+         | Shard | Result | Date | Commit | Build | Seconds | Note |\n| --- | --- | --- | --- | --- | --- | --- |\n",
         shards.len()
     );
 
     for row in shards.iter().map(|shard| ledger.row(shard)) {
         let date = row.time.split('T').next().unwrap_or_default();
         let note = row.note.replace('|', "\\|");
-        let cells = [&row.shard, row.verdict.word(), date, &row.commit, &row.seconds.to_string(), &note];
+        let cells = [
+            &row.shard,
+            row.verdict.word(),
+            date,
+            &row.commit,
+            &row.profile,
+            &row.seconds.to_string(),
+            &note,
+        ];
         page.push_str(&format!("| {} |\n", cells.join(" | ")));
     }
     page
@@ -189,7 +210,7 @@ mod tests {
         assert!(page.contains("**1 of 2 shards"), "{page}");
         assert!(
             page.ends_with(
-                "| a | passed | 2026-01-02 | 1234abcd | 60 | x\\|y |\n| b | not run |  |  | 0 |  |\n"
+                "| a | passed | 2026-01-02 | 1234abcd | dev | 60 | x\\|y |\n| b | not run |  |  |  | 0 |  |\n"
             ),
             "{page}"
         );
