@@ -361,7 +361,7 @@ def accidents(work, cluster):
     position = whole.rindex(b"4\0")
     chunk.write_bytes(whole[:position] + b"5" + whole[position + 1 :])
     found = run(OTTLA, "backup", "verify", url, status=1)
-    assert f"{chunk} of run 3 is damaged, with offsets 6 to 7 of notes-0" in found.stdout and "whole is 2" in found.stderr, found
+    assert f"{chunk} of run 3 is damaged, which affects offsets 6 to 7 of notes-0" in found.stdout and "whole is 2" in found.stderr, found
     assert f"{chunk} of run 3 is damaged" in cluster.tool("restore", url, "--rename", "notes=again", "--yes", status=1)
     assert "again" in cluster.tool("mirror", "status")
     chunk.write_bytes(whole)
