@@ -82,9 +82,9 @@ fn offsets<'a>(words: &'a [&'a str]) -> Option<(RangeInclusive<i64>, &'a [&'a st
         ["offsets", first, "to", last, rest @ ..] | ["from", "offset", first, "to", last, rest @ ..] => {
             Some((number(first)?..=number(last)?, rest))
         }
-        ["offsets", first, "and", "later", rest @ ..] | ["from", "offset", first, rest @ ..] => {
-            Some((number(first)?..=i64::MAX, rest))
-        }
+        ["offsets", first, "and", "later", rest @ ..]
+        | ["from", "offset", first, rest @ ..]
+        | ["starting", "at", "offset", first, rest @ ..] => Some((number(first)?..=i64::MAX, rest)),
         _ => None,
     }
 }
@@ -125,6 +125,7 @@ mod tests {
         let text = "the cluster has lost offsets 5 to 1,200 of a-b-0, and c-1 offsets 1 to 2\n\
                     Lost:\n  d-0, d-1 from offset 7 on\n\
                     may be lost: f-0 offsets 3 and later: in sync\n\
+                    cannot restore g-0: the partition has lost the restored records starting at offset 9\n\
                     e-0 is restored from offset 0";
         let loss = |topic, index, offsets| Loss { partition: Partition::new(topic, index), offsets };
         assert_eq!(
@@ -134,7 +135,8 @@ mod tests {
                 loss("c", 1, 1..=2),
                 loss("d", 0, 7..=i64::MAX),
                 loss("d", 1, 7..=i64::MAX),
-                loss("f", 0, 3..=i64::MAX)
+                loss("f", 0, 3..=i64::MAX),
+                loss("g", 0, 9..=i64::MAX)
             ]
         );
     }

@@ -28,7 +28,9 @@ pub(super) fn sum_numeric(pipeline: &mut Pipeline<'_>) -> anyhow::Result<()> {
     let long = format!("0.{}", "1".repeat(39));
     pipeline.source.run(&[format!("insert into orders values (4, {long}, 1, 1)")])?;
     pipeline.await_equal(&["orders"])?;
-    until_within(PATIENCE, || Ok(pipeline.status()?.contains("amount of p_public_orders becomes text")))?;
+    until_within(PATIENCE, || {
+        Ok(pipeline.status()?.contains("amount of p_public_orders is changed to text"))
+    })?;
 
     let found = query(pipeline, "select amount, toTypeName(fee) from p_public_orders final where id = 4")?;
     ensure!(found == format!("{long}\tNullable(Decimal(76, 30))"), "{found}");
