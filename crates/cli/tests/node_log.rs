@@ -298,7 +298,7 @@ fn node_is_not_ready_before_its_services_have_their_ports() -> io::Result<()> {
 
     let ended = Command::new(OTTLA).arg("server").arg(file).env("NOTIFY_SOCKET", socket).output()?;
 
-    assert!(String::from_utf8_lossy(&ended.stderr).contains("no schema registry"), "{ended:?}");
+    assert!(String::from_utf8_lossy(&ended.stderr).contains("cannot start the schema registry"), "{ended:?}");
     assert_eq!(supervisor.recv(&mut [0; 64]).map_err(|error| error.kind()), Err(io::ErrorKind::WouldBlock));
     Ok(())
 }

@@ -64,7 +64,10 @@ pub enum ClientError {
     #[error("the server requests {0} SCRAM iterations: expected {min} to {ITERATIONS_MAX}", min = ScramMechanism::ITERATIONS_MIN)]
     Iterations(i32),
     /// The server does not know the password, so it may be a false one.
-    #[error("the server's signature is wrong: it does not know the password")]
+    #[error(
+        "the server's SCRAM signature is invalid, so the server has not proved that it knows the password; \
+         check that the address belongs to the intended server"
+    )]
     WrongSignature,
     /// The server refused the login. The text is the server's.
     #[error("the server refuses the login: {0}")]

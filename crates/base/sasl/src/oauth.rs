@@ -21,7 +21,7 @@ pub enum OauthError {
     Malformed(&'static str),
     /// An extension has invalid characters.
     #[error(
-        "the OAUTHBEARER extension {0:?} cannot be sent: expected a name of letters other than auth, and a value in ASCII"
+        "the OAUTHBEARER extension {0:?} cannot be sent: its name must consist of letters and must not be 'auth', and its value must be ASCII"
     )]
     Extension(String),
     /// The token has invalid characters.

@@ -439,11 +439,13 @@ impl TlsSettings {
 
     fn refuse_location(&self, key: &str, location: &Option<String>, kind: &str) -> Result<(), TlsError> {
         if !is_pem(kind) {
-            return Err(TlsError::Settings(format!("{key} is PEM: set the type of its store to PEM")));
+            return Err(TlsError::Settings(format!(
+                "{key} requires the store type PEM: set the matching ssl.keystore.type or ssl.truststore.type to PEM"
+            )));
         }
         match location {
             Some(_) => Err(TlsError::Settings(format!(
-                "{key} and a file for the same store are both set: remove one of them"
+                "{key} and the matching ssl.keystore.location or ssl.truststore.location are both set: remove one of them"
             ))),
             None => Ok(()),
         }

@@ -21,7 +21,7 @@ impl OpenFile {
             RealDisk.open(name.as_path(), OpenMode::Read).with_context(|| format!("cannot open {name}"))?;
         let len = file.len().with_context(|| format!("cannot determine the size of {name}"))?;
         if len > i32::MAX as u64 {
-            bail!("{name} has {len} bytes, at most {} are possible", i32::MAX);
+            bail!("{name} has {len} bytes, but a segment or index file can have at most {}", i32::MAX);
         }
         Ok(Self { file, name: name.clone(), len })
     }
@@ -60,7 +60,11 @@ impl Window {
     pub(super) fn bytes(&mut self, position: u64, len: usize) -> anyhow::Result<&[u8]> {
         let left = self.file.len.saturating_sub(position);
         if len as u64 > left {
-            bail!("{} ends at byte {}, within {len} bytes from {position} on", self.file.name, self.file.len);
+            bail!(
+                "{} is truncated or corrupt: it ends at byte {}, but {len} bytes are expected at position {position}",
+                self.file.name,
+                self.file.len
+            );
         }
         let is_inside = position >= self.start && position + len as u64 <= self.start + self.filled as u64;
         if !is_inside {

@@ -114,7 +114,7 @@ fn check_encoding<'a>(setting: impl Fn(&str) -> Option<&'a str>) -> Result<(), D
         let is_utf8 = |name: &str| name.trim().replace('-', "").eq_ignore_ascii_case("utf8");
         if let Some(name) = setting(key).filter(|name| !is_utf8(name)) {
             return Err(DataError::new(format!(
-                "{key}={name} needs Java: ottla.runtime=java runs the connector there"
+                "{key}={name} needs Java: set ottla.runtime=java in the connector"
             )));
         }
     }

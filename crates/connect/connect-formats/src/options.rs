@@ -118,7 +118,7 @@ impl Options {
     ) -> Result<Self, String> {
         if let Some(key) = java_key(fixed, setting) {
             let value = setting(key).unwrap_or_default();
-            return Err(format!("{key}={value} needs Java: ottla.runtime=java runs the connector there"));
+            return Err(format!("{key}={value} needs Java: set ottla.runtime=java in the connector"));
         }
         let strategy = setting(STRATEGIES[usize::from(part == Part::Value)]).map(str::trim);
         let cache_size = setting("schemas.cache.config").map_or(Ok(1000), |size| {
@@ -170,12 +170,12 @@ mod tests {
             (
                 "discard.type.doc.default",
                 "true",
-                "discard.type.doc.default=true needs Java: ottla.runtime=java runs the connector there",
+                "discard.type.doc.default=true needs Java: set ottla.runtime=java in the connector",
             ),
             (
                 "value.subject.name.strategy",
                 "a.B",
-                "value.subject.name.strategy=a.B needs Java: ottla.runtime=java runs the connector there",
+                "value.subject.name.strategy=a.B needs Java: set ottla.runtime=java in the connector",
             ),
         ] {
             assert_eq!(read(&[(key, value)]), Err(error.to_owned()));

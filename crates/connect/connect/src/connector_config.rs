@@ -89,7 +89,7 @@ pub enum ConfigError {
     #[error("{}", .0.join("\n"))]
     Variables(Vec<String>),
     /// There is no name.
-    #[error("the connector has no name; specify a name before the file")]
+    #[error("the connector has no name; specify one, as in ottla connector create NAME FILE")]
     Nameless,
     /// There is no class.
     #[error("connector.class is missing; specify a connector from ottla connect list, or a class")]

@@ -174,7 +174,7 @@ mod tests {
     fn name_of_another_user_is_not_retried() {
         assert!(is_rebalance("Cannot complete request because of a conflicting operation"));
         assert!(!is_rebalance(
-            "the group connect-a belongs to another user: choose another name. An administrator can"
+            "the group connect-a belongs to another user: choose another name for the connector"
         ));
     }
 }

@@ -92,7 +92,10 @@ pub(super) async fn options(key: &str, uri: &str) -> Result<ClientOptions, TaskE
         if let Some(path) =
             tls.ca_file_path.iter().chain(&tls.cert_key_file_path).find(|path| !is_small_file(path))
         {
-            return Err(TaskError::Stop(format!("{key}: {} is not a file of at most 1 MiB", path.display())));
+            return Err(TaskError::Stop(format!(
+                "{key}: the TLS file {} is missing, inaccessible, not a regular file, or larger than 1 MiB",
+                path.display()
+            )));
         }
     }
     options.app_name.get_or_insert_with(|| "ottla".to_owned());

@@ -112,7 +112,7 @@ fn changed(
             Value::String(text) if !text.contains(HIDDEN) => settings.insert(key, text.into()),
             _ => {
                 return Err(ApiError::bad_request(format!(
-                    "specify the complete value of {key}, as a string"
+                    "the value of {key} is not a string, or still contains a masked secret; enter the complete value, including the secret"
                 )));
             }
         };

@@ -40,7 +40,10 @@ impl Role {
             return Ok(());
         }
         let has = role.map_or_else(|| "no role".to_owned(), |role| format!("the role {}", role.name()));
-        Err(format!("this needs the role {}, and you have {has}: see ottla.console.roles", self.name()))
+        Err(format!(
+            "this needs the role {}, and you have {has}: ask an administrator to grant it in ottla.console.roles",
+            self.name()
+        ))
     }
 
     /// The role that a request of the page needs.

@@ -231,7 +231,7 @@ impl OidcConfig {
         match provider["issuer"].as_str() {
             Some(own) if own.trim_end_matches('/') == issuer => Ok(provider),
             own => Err(format!(
-                "the provider's issuer is {:?}, not that of ottla.console.oidc.issuer",
+                "the identity provider reports the issuer {:?}, which differs from ottla.console.oidc.issuer; correct that setting",
                 own.unwrap_or_default()
             )),
         }

@@ -34,7 +34,12 @@ impl Class {
     }
 
     fn decode(self, bytes: &[u8]) -> anyhow::Result<Cow<'_, str>> {
-        let short = || anyhow!("{} bytes are too few for the decoder class", bytes.len());
+        let short = || {
+            anyhow!(
+                "a key or value of {} bytes is too short for its decoder; check --key-decoder-class and --value-decoder-class",
+                bytes.len()
+            )
+        };
         Ok(match self {
             Self::String => decode_lossy(bytes),
             Self::Integer => i32::from_be_bytes(*bytes.first_chunk().ok_or_else(short)?).to_string().into(),

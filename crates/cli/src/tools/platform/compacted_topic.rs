@@ -69,9 +69,12 @@ pub(super) async fn replay(
             replay(record.key().unwrap_or_default(), record.value());
         }
         if Instant::now() > deadline {
-            return Err(
-                anyhow!("{topic} cannot be read to its end within {} s", READ_TIMEOUT.as_secs()).into()
-            );
+            return Err(anyhow!(
+                "reading the topic {topic} to its end offset timed out after {} s; check that its \
+                 leader is available, and try again",
+                READ_TIMEOUT.as_secs()
+            )
+            .into());
         }
     }
     Ok(true)

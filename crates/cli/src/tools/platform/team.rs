@@ -127,7 +127,7 @@ pub(super) fn check_prefix(prefix: &str, name: &str, teams: &BTreeMap<String, Te
     if prefix.is_empty() || !prefix.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte))
     {
         return Err(format!(
-            "--prefix {prefix} is invalid; use the beginning of a topic name, such as {name}. with its dot."
+            "--prefix {prefix} is invalid; use the beginning of a topic name (letters, digits, '.', '_' and '-'), such as '{name}.'."
         ));
     }
     if let Some(taken) = OF_SERVICES.into_iter().find(|taken| overlaps(taken)) {

@@ -63,7 +63,7 @@ impl<'a> SchemaReader<'a> {
         if self.open.contains(&id) {
             let name = ty.kind.named().map_or_else(String::new, |named| named.name.full());
             return Err(DataError::new(format!(
-                "the Avro type {name} is recursive, which needs Java: ottla.runtime=java runs the connector there"
+                "the Avro type {name} is recursive, which needs Java: set ottla.runtime=java in the connector"
             )));
         }
         self.open.push(id);

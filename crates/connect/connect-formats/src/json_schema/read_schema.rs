@@ -300,5 +300,5 @@ fn enumeration(values: &[Json]) -> Schema {
 }
 
 fn java(problem: &str) -> DataError {
-    DataError::new(format!("{problem}, which needs Java: ottla.runtime=java runs the connector there"))
+    DataError::new(format!("{problem}, which needs Java: set ottla.runtime=java in the connector"))
 }

@@ -61,7 +61,7 @@ impl SchemaWriter<'_> {
     fn required(&self, schema: &Schema, index: Option<usize>) -> Result<Json> {
         if schema.name() == Some(VARIANT) {
             return Err(DataError::new(
-                "values of any type need Java: ottla.runtime=java runs the connector there",
+                "values of any type need Java: set ottla.runtime=java in the connector",
             ));
         }
         let ty = |name: &str| attribute("type", text(name));

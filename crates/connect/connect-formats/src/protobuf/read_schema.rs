@@ -94,7 +94,7 @@ impl<'a> SchemaReader<'a> {
         let message = &self.messages.messages[place];
         if self.open.contains(&place) {
             return Err(DataError::new(format!(
-                "the Protobuf message {} is recursive, which needs Java: ottla.runtime=java runs the connector there",
+                "the Protobuf message {} is recursive, which needs Java: set ottla.runtime=java in the connector",
                 message.name
             )));
         }

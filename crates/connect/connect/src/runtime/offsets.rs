@@ -98,8 +98,12 @@ async fn read(
         }
     };
     let read: Result<(), ConsumerError> = timeout_at(deadline, read).await.unwrap_or_else(|_| {
-        Err(ClientError::Invalid(format!("the topic {} has a transaction that remains open", topic.name))
-            .into())
+        Err(ClientError::Invalid(format!(
+            "reading the offsets topic {} timed out, probably because of an \
+         open transaction; look for it with ottla transactions",
+            topic.name
+        ))
+        .into())
     });
     let _ = consumer.close(Duration::from_secs(1)).await;
     read?;

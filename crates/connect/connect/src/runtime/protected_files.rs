@@ -26,7 +26,9 @@ pub(super) fn check(settings: &Settings, protected: &ProtectedFiles) -> Result<(
     let Some(file) = file else { return Ok(()) };
     let path = real(Path::new(file));
     if protected.0.read().iter().any(|own| path.starts_with(real(own))) {
-        return Err(format!("file={file} belongs to the node itself: specify a file in another location"));
+        return Err(format!(
+            "file={file} is among the node's own files, such as its data, which connectors may not access: specify a file in another location"
+        ));
     }
     Ok(())
 }

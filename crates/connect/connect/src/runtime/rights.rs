@@ -205,7 +205,7 @@ impl User<'_> {
             _ => return Ok(()),
         };
         Err(format!(
-            "{what}: choose another name. An administrator can take the offsets over, or reset them, with initial_state=STOPPED"
+            "{what}: choose another name for the connector. To reuse or reset the offsets, an administrator can create it with initial_state=STOPPED"
         ))
     }
 }

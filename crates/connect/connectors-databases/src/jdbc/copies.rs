@@ -217,7 +217,7 @@ impl JdbcSink {
                 self.define(name, &format!("DROP TABLE {}", self.settings.dialect.table(name))).await
             }
             Some(_) => Err(Fault::Table(format!(
-                "the sink requires the table name {name} for a re-snapshot: rename the existing table"
+                "a re-snapshot needs the temporary table {name}, but a table that the sink did not create has that name: rename that table"
             ))),
             None => Ok(()),
         }

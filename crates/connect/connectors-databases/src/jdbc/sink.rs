@@ -349,7 +349,7 @@ impl JdbcSink {
             match self.table(&change.table).await? {
                 None if route.is_fresh => {
                     return Err(Fault::Outgrown(format!(
-                        "the table for the re-snapshot of {name} was dropped"
+                        "the temporary table for the re-snapshot of {name} was dropped before the re-snapshot finished"
                     )));
                 }
                 None if route.can_ask
@@ -483,7 +483,8 @@ impl JdbcSink {
             notes.append(&mut found);
         }
         Err(Fault::Table(format!(
-            "the table {} still does not fit the records after it was altered",
+            "the table {} still does not fit the records after the sink altered it: compare its columns \
+             with the records' fields, and alter it manually",
             change.table
         )))
     }

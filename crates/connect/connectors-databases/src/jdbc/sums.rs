@@ -84,7 +84,10 @@ impl<'a> TableSums<'a> {
             Placed::Unfit(alterations) => {
                 let columns: Vec<_> =
                     alterations.iter().map(|unfit| &*self.table.columns[unfit.place].name).collect();
-                return Err(format!("{name} cannot store the source's values in {}", columns.join(", ")));
+                return Err(format!(
+                    "{name} has columns whose types cannot store the source's values: {}",
+                    columns.join(", ")
+                ));
             }
         };
         let lossy = notes

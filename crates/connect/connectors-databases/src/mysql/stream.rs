@@ -105,7 +105,8 @@ pub enum StreamError {
     },
     /// The rows of a table cannot be read.
     #[error(
-        "a change of {table} in {file} at {position} cannot be read: {error}; then reset the connector's offsets to read the tables again"
+        "a change of {table} in {file} at {position} cannot be read: {error}; fix the cause, then reset the \
+         connector's offsets to read the tables again"
     )]
     Rows {
         /// The table.

@@ -115,7 +115,7 @@ impl Reader {
                 payload += &format!(",{}:{json}", Json::from(name));
             } else if json.trim_matches('"') != key.trim_matches('"') {
                 return Err(format!(
-                    "the key would replace the field '{name}': set {KEY_FIELD} to another name"
+                    "the record's key would overwrite the payload field '{name}': set {KEY_FIELD} to another name"
                 ));
             }
         }
@@ -331,7 +331,7 @@ mod tests {
             notes 7 [Some([1.0])] {"kafka_key":7,"a":null}
             notes 7 deleted
             the sink does not support events with op=t
-            the key would replace the field 'kafka_key'
+            the record's key would overwrite the payload field 'kafka_key'
             the source has not sent the unchanged value of 'a', and the point would lose it
             the record has no field 'v'
             field 'v' is not a list of numbers

@@ -65,7 +65,10 @@ fn reader(values: &KeyValues<'_>) -> Result<Reader, String> {
         (true, false) => Format::Row,
         (false, true) if !values.is_true(AUTO_CREATE) => Format::Point,
         (false, true) => {
-            return Err(format!("{AUTO_CREATE}=true requires {FORMAT}=row: set it to false for points"));
+            return Err(format!(
+                "{AUTO_CREATE}=true requires {FORMAT}=row: if the records are already Qdrant points, set \
+                 qdrant.auto.create=false and create the collection yourself"
+            ));
         }
         (false, false) => return Err(format!("{VECTOR_FIELDS} needs {FORMAT}=row")),
     };

@@ -70,7 +70,8 @@ impl Replacing for ClickHouse {
                     }
                     Some(_) => {
                         return Err(TaskError::retriable(format!(
-                            "{table} is no longer owned by the sink, and has not received the changes in {fresh}: drop or rename {table}"
+                            "{table} is no longer owned by the sink according to its table comment, so the \
+                             sink cannot replace it with the re-snapshot in {fresh}: drop or rename {table}"
                         )));
                     }
                 };
@@ -114,7 +115,7 @@ impl Replacing for ClickHouse {
             match self.comment(fresh).await?.as_deref().map(owner) {
                 None => Ok(()),
                 Some(None) => Err(TaskError::retriable(format!(
-                    "the sink needs the name {fresh} for a new snapshot: rename the existing table"
+                    "a re-snapshot needs the temporary table {fresh}, but a table that the sink did not create has that name: rename that table"
                 ))),
                 Some(Some(_)) => {
                     let statement = format!(

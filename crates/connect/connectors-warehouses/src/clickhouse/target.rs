@@ -375,7 +375,8 @@ impl Target for ClickHouse {
                 && table.key.iter().cloned().collect::<BTreeSet<_>>() != engine.sorting =>
             {
                 Err(TaskError::Stop(format!(
-                    "{name} is not ordered by the key of the records, which is ({})",
+                    "{name} is not ordered by the key of the records, which is ({}): recreate the table \
+                     with these columns in ORDER BY, or let the sink create it",
                     table.key.join(", ")
                 )))
             }

@@ -104,7 +104,9 @@ impl Redis {
             let counts = self.run(&for_rows("EXISTS", &[fresh], &rows)).await?;
             // Rows are also missing there after a flush, or if another task has moved them.
             if self.has_moved(fresh).await? != Some(false) {
-                return Err(TaskError::retriable(format!("the keys {fresh}:* have changed during the swap")));
+                return Err(TaskError::retriable(format!(
+                    "the re-snapshot's temporary keys {fresh}:* were flushed, or moved by another task, while the sink was replacing the old keys"
+                )));
             }
 
             let surplus = rows

@@ -476,7 +476,8 @@ impl Target for Snowflake {
                 )
             {
                 return Err(TaskError::Stop(format!(
-                    "the Java class writes through your pipe {name}, which the built-in sink does not support: set ottla.runtime=java"
+                    "the table {name} has a user-defined pipe of the same name, which only Snowflake's Java \
+                     connector can write through: set ottla.runtime=java"
                 )));
             }
             if !table.key.is_empty() {

@@ -39,7 +39,7 @@ impl Owners {
     pub(crate) fn has_fresh(&self, fresh: &str) -> Result<bool, TaskError> {
         match (self.0.contains_key(fresh), self.topic(fresh)) {
             (true, None) => Err(TaskError::retriable(format!(
-                "the sink needs the name {fresh} for a new snapshot: rename the existing table"
+                "a re-snapshot needs the temporary table {fresh}, but a table that the sink did not create has that name: rename that table"
             ))),
             (exists, _) => Ok(exists),
         }
@@ -49,7 +49,8 @@ impl Owners {
     pub(crate) fn check_swap(&self, table: &str, fresh: &str) -> Result<Option<String>, TaskError> {
         if self.has_fresh(fresh)? && self.0.contains_key(table) && self.topic(table) != self.topic(fresh) {
             return Err(TaskError::retriable(format!(
-                "{table} is no longer owned by the sink, and has not received the changes in {fresh}: drop or rename {table}"
+                "{table} is no longer owned by the sink according to its table comment, so the sink cannot \
+                 replace it with the re-snapshot in {fresh}: drop or rename {table}"
             )));
         }
         Ok(self.0.get(fresh).cloned())

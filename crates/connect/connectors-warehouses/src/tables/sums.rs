@@ -96,7 +96,7 @@ impl<'a> TableSums<'a> {
         if let Some(alteration) = reading.alterations.first() {
             let column = &alteration.column().name;
             return Err(TaskError::Stop(format!(
-                "{name} has no column {column} that holds the values of the source"
+                "the column {column} of {name} is missing, or its type cannot store the source's values"
             )));
         }
         self.inexact.extend(reading.flaws.into_iter().map(|(column, flaw)| match flaw {

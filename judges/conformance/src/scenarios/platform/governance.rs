@@ -100,7 +100,7 @@ impl Site<'_> {
         let has_all =
             ["Given by: User:officer", "Erased:   6 records"].iter().all(|line| receipt.contains(line));
         ensure!(has_all, "{receipt}");
-        self.refuses(&stranger, &format!("forget status -- {id}"), "there is no order")?;
+        self.refuses(&stranger, &format!("forget status -- {id}"), "there is no erasure order")?;
         let files = files_with(&data, MARK)?;
         ensure!(files.is_empty(), "the text is in {files:?}");
         let left = self.run(&clerk, &format!("consume {TOPIC}"))?.ok()?.stdout;

@@ -66,7 +66,7 @@ pub(super) fn fits(config: &ServerConfig, cluster: &Cluster) -> anyhow::Result<(
             false => String::new(),
         };
         bail!(
-            "node {} has the address {}: {remedy}choose another with --host or --port",
+            "node {} already has the address {}: {remedy}choose another address with --host or --port",
             other.id,
             other.address
         );

@@ -396,7 +396,8 @@ impl Join<'_> {
             self.cluster.membership.broker(id).is_some_and(|broker| checks::is_at(config, &broker.address));
         if config.process_roles.broker && !is_admitted {
             return Err(anyhow!(
-                "the cluster has not admitted it yet: see its log, and run this command again"
+                "the node is running, but has not registered as a broker at its configured address yet: \
+                 check the node's log, and run this command again"
             )
             .into());
         }

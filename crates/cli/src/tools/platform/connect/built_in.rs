@@ -89,7 +89,8 @@ pub(super) async fn take_over(
         rest.exchange("POST", HAND_OVER, None, PATIENCE).await
     {
         return Err(anyhow!(
-            "the node did not hand over its connectors, since {message}: choose another port with --port"
+            "the node's built-in Connect worker uses this port, and refused to hand its connectors over to \
+             Apache's worker: {message}; run this command as an administrator of the cluster, or choose another port with --port"
         )
         .into());
     }

@@ -154,7 +154,8 @@ fn address(name: &str, config: &Value, is_built_in: bool) -> Result<(String, Str
     }
     if topic.contains("${") || value("topic.prefix").contains("${") {
         return Err(format!(
-            "the topic for signals of {name} contains a variable that only the worker can resolve: {topic}"
+            "the signal topic ({topic}) or topic.prefix of {name} contains a config provider variable, \
+             which only the worker can resolve; use literal values for both in the connector's configuration"
         ));
     }
     Ok((topic, value("topic.prefix").to_owned()))

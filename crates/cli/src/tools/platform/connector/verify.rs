@@ -70,9 +70,10 @@ pub(super) async fn verify(
     }
     match with("unknown").count() {
         0 => Ok(()),
-        count => {
-            Err(Stop::Message(format!("{count} of {} tables could not be compared in full", found.len())))
-        }
+        count => Err(Stop::Message(format!(
+            "{count} of {} tables could not be compared in full; the output above shows the cause for each",
+            found.len()
+        ))),
     }
 }
 

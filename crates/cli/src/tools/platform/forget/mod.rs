@@ -228,8 +228,9 @@ async fn forget(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), 
     }
     let id = order.id;
     let stored = store_order(&admin, &order, &notes).await;
-    stored
-        .map_err(|error| anyhow!("{error}; ottla forget status {id} shows whether the order was stored"))?;
+    stored.map_err(|error| {
+        anyhow!("{error}; ottla forget status {id} shows whether the erasure order was stored")
+    })?;
     writeln!(
         console.out(),
         "The order {id} is stored, and the replicas erase {}.",

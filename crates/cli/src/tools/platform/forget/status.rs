@@ -73,9 +73,10 @@ pub(super) async fn show(
     };
     if receipts.is_empty() {
         return match id {
-            Some(id) => {
-                Err(anyhow!("there is no order {id}, or you may not describe all of its topics").into())
-            }
+            Some(id) => Err(anyhow!(
+                "there is no erasure order {id}, or you lack the DESCRIBE permission on one of its topics"
+            )
+            .into()),
             None => Ok(writeln!(console.out(), "There are no orders for topics that you may describe.")?),
         };
     }

@@ -129,7 +129,11 @@ async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Sto
     }
     let (name, third) = match (command, operands) {
         ("status", []) => return status::show(arguments, None, console).await,
-        (_, []) => return Err(Stop::Usage(format!("{command} needs the name of the mirror, such as old."))),
+        (_, []) => {
+            return Err(Stop::Usage(format!(
+                "{command} needs the name of the mirror as its first argument; ottla mirror status lists the existing mirrors."
+            )));
+        }
         (_, [name]) => (*name, None),
         (_, [name, third, ..]) => (*name, Some(*third)),
     };

@@ -218,7 +218,7 @@ async fn plan(arguments: &Arguments, backup: &Backup, moment: Moment) -> Result<
     if plan.topics.is_empty() {
         let known = listed(plan.base.user_topics().map(|topic| &topic.name));
         return Err(anyhow!(
-            "nothing is restored: no topic is selected. Run {} has these: {known}. {EARLIER}",
+            "nothing is restored: no topic is selected. Backup run {} contains these topics: {known}. {EARLIER}",
             plan.base.run
         )
         .into());

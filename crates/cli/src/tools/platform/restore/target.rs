@@ -333,7 +333,7 @@ impl<'a> Target<'a> {
             topics.iter().find(|topic| partitions.get(&topic.new_name) != Some(&topic.partitions.len()))
         {
             return Err(anyhow!(
-                "cannot create {}; stop the clients that create it meanwhile. {}",
+                "cannot create the topic {}; if a client auto-creates it during the restore, stop that client. {}",
                 topic.new_name,
                 listed(&self.notes)
             )
@@ -487,7 +487,9 @@ fn check_ends(overview: &Overview, ends: &Ends, fits: fn(&i64, &i64) -> bool) ->
     let found = ends_of(overview);
     match ends.iter().find(|(partition, end)| !found.get(*partition).is_some_and(|found| fits(found, end))) {
         Some((TopicPartition { topic, partition }, end)) => {
-            bail!("{topic}-{partition} was deleted, or does not end at offset {end} as it must")
+            bail!(
+                "{topic}-{partition} was deleted during the restore, or its end offset is not the expected {end}"
+            )
         }
         None => Ok(()),
     }

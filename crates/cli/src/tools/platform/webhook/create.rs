@@ -43,7 +43,7 @@ pub(super) async fn create(arguments: &Arguments, name: &str, console: &mut Cons
     };
     if sending.iter().any(|webhook| webhook.name == name) {
         return Err(Stop::Message(format!(
-            "The webhook {name} sends records already: choose another name, and specify the sender with --preset."
+            "An outgoing webhook named {name} already exists: choose another name, and specify the sender with --preset."
         )));
     }
     settings.secrets = secret(arguments, &settings, console)?.map(Secret::new).into_iter().collect();

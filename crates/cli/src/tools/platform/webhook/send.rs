@@ -54,7 +54,7 @@ pub(super) async fn send(arguments: &Arguments, name: &str, console: &mut Consol
     let worker = Worker::open(arguments, &topics.admin).await?;
     if topics.read_if_allowed().await?.unwrap_or_default().webhooks.contains_key(name) {
         return Err(Stop::Message(format!(
-            "The webhook {name} receives events already: choose another name for the outgoing webhook."
+            "An incoming webhook named {name} already exists: choose another name for the outgoing webhook."
         )));
     }
     let before = worker.webhooks().await?.into_iter().find(|webhook| webhook.name == name);

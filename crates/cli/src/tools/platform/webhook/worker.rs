@@ -110,7 +110,8 @@ impl Worker {
                 Ok(Some((worker, view["isAdministrator"] == true)))
             }
             Err(error) if has_team => Err(Stop::Message(format!(
-                "--team requires the Connect port of a node, but the request failed: {error}"
+                "--team manages webhooks through a node's Kafka Connect REST API, which is unreachable or \
+                 refused access: {error}\nIf it is unreachable, check that a node with ottla.connect.listener is running, or specify its URL with --worker."
             ))),
             _ => Ok(None),
         }

@@ -138,7 +138,9 @@ impl Verifications {
             Box::pin(verification.find_tables(&mut topics)).await.map_err(cause_of)?;
         }
         if let Some(unknown) = tables.iter().find(|table| !topics.iter().any(|topic| is_of(topic, table))) {
-            return Err(format!("{name} does not read a topic of the table {unknown}"));
+            return Err(format!(
+                "none of the topics that {name} reads belongs to the table {unknown}; check the table name, and the sink's topics or topics.regex"
+            ));
         }
         topics.retain(|topic| tables.is_empty() || tables.iter().any(|table| is_of(topic, table)));
         let first = topics.first().ok_or_else(|| format!("{name} has no topics yet"))?;

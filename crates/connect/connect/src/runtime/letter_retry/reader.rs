@@ -78,7 +78,7 @@ impl Reader {
             }
         }
         Err(TaskError::retriable(format!(
-            "Kafka returned no records from {partition} at offset {}",
+            "fetching {partition} at offset {} timed out while retrying dead-letter records; check that the partition has a leader",
             range.start
         )))
     }

@@ -138,7 +138,7 @@ async fn final_offsets(task: &Task, admin: &Admin) -> Result<BTreeMap<TopicParti
             Some(Err(error)) => return Err(failed(error)),
             _ if Instant::now() > deadline => {
                 return Err(TaskError::retriable(format!(
-                    "the group {group} still has members, which may write newer records"
+                    "dead-letter records cannot be retried yet: the sink's consumer group {group} still has members, which may write newer records"
                 )));
             }
             _ => check_order(task)?,

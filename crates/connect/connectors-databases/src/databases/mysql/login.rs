@@ -109,7 +109,9 @@ fn read_greeting(packet: &Bytes) -> Result<Greeting, ConnectionError> {
     let mut reader = Reader::new("Handshake", packet.clone());
     let version = reader.u8("protocol")?;
     if version != 10 {
-        return Err(ConnectionError::Protocol(format!("the protocol version is {version}, expected 10")));
+        return Err(ConnectionError::Protocol(format!(
+            "the protocol version is {version}, expected 10; check that the host and port are those of a MySQL or MariaDB server"
+        )));
     }
     reader.terminated_bytes("version of the server")?;
     reader.low_first("thread", 4)?;

@@ -300,7 +300,7 @@ impl Platform {
             match cluster.clone().and_then(|cluster| site.open(service, address, cluster)) {
                 Ok(open) => platform.services.push(open),
                 Err(reason) if *name == "registry" && !is_without_file => {
-                    bail!("no {title} at {address} (ottla.registry.listener): {reason}")
+                    bail!("cannot start the {title} at {address} (ottla.registry.listener): {reason}")
                 }
                 Err(reason) => tracing::warn!("no {title} at {address}: {reason}"),
             }

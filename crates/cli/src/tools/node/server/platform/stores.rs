@@ -63,7 +63,7 @@ impl<'a> Stores<'a> {
         let Some(host) = address.strip_prefix(encrypted) else {
             if needs_certificate && own(CLIENT_AUTH).is_some() {
                 return Err(format!(
-                    "{prefix}{CLIENT_AUTH}=required needs an address that begins with {encrypted}"
+                    "{prefix}{CLIENT_AUTH}=required applies only to TLS, so the listener needs an address that begins with {encrypted}"
                 ));
             }
             return Ok(Port { host: address.strip_prefix(plain).unwrap_or(address), ..Port::default() });

@@ -137,7 +137,7 @@ pub(super) async fn export(export: &mut Export<'_>) -> Result<(), Stop> {
 
     for (name, stored) in describe(admin, &names).await? {
         let stored = stored.map_err(|error| {
-            anyhow!("cannot describe the topic {name}: {error}; --prefix selects your own topics")
+            anyhow!("cannot describe the topic {name}: {error}; use --prefix to export only the topics that you may describe")
         })?;
         let mut settings = overrides(&stored.entries);
         let is_result = export.generated.results.contains(&name);
