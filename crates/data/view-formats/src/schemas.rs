@@ -120,7 +120,8 @@ pub(crate) fn check_names(fields: &[Field], format: Format) -> Result<(), String
             )
         {
             return Err(format!(
-                "Protobuf cannot distinguish \"{name}\" from another column; use AS to rename it"
+                "\"{name}\" differs from another column only in case or underscores, which Protobuf does \
+                 not allow; use AS to rename it"
             ));
         }
         check_names(kind.fields(), format)?;

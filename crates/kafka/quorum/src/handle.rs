@@ -42,7 +42,10 @@ pub enum ControllerUnavailable {
     #[error("no controller is active")]
     NoneActive,
     /// The active controller is another node, which does not support the request at the version of this node.
-    #[error("the active controller, node {0}, runs a release that does not support the request")]
+    #[error(
+        "the active controller, node {0}, runs a release that does not support this operation; run the same \
+         release on all nodes"
+    )]
     Incompatible(i32),
 }
 

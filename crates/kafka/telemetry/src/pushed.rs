@@ -21,7 +21,10 @@ pub enum PushError {
     #[error("the payload is not valid OpenTelemetry metrics data: {0}")]
     Malformed(#[from] prost::DecodeError),
     /// Its series take too much memory.
-    #[error("its metric series exceed the maximum of {0} bytes")]
+    #[error(
+        "the pushed client metrics need more than the limit of {0} bytes of memory; subscribe to fewer \
+         metrics"
+    )]
     TooLarge(usize),
 }
 

@@ -71,7 +71,7 @@ impl FromStr for Prices {
                 "get" => &mut prices.get,
                 _ => {
                     return Err(format!(
-                        "{part:?} does not specify any of the prices {}; use the format {}",
+                        "{part:?} does not set a known price ({}); write prices as in {}",
                         NAMES.join(", "),
                         Self::default()
                     ));

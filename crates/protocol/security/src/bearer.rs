@@ -147,8 +147,8 @@ impl BearerRules {
             && claims.get("_claim_names").is_some_and(|elsewhere| elsewhere.get(claim).is_some())
         {
             return Err(RefusedToken::new(format!(
-                "it has too many groups for its claim {claim:?}: configure the identity provider to send \
-                 only this application's groups"
+                "the user is in too many groups, so the identity provider left the claim {claim:?} out of \
+                 the token; configure it to send only this application's groups"
             )));
         }
         Ok(Principal::user(name).with_groups(groups.map(texts).unwrap_or_default()))

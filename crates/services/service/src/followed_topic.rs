@@ -80,7 +80,7 @@ impl FollowedTopicConfig {
 #[derive(Debug, thiserror::Error)]
 pub enum TopicError {
     /// The follower has not reached the end.
-    #[error("the topic {topic} was not read in time: {}", .cause.as_deref().unwrap_or("is the Kafka cluster up?"))]
+    #[error("timed out while reading the topic {topic} to its end: {}", .cause.as_deref().unwrap_or("is the Kafka cluster up?"))]
     NotRead {
         /// The topic.
         topic: String,
@@ -393,7 +393,8 @@ mod tests {
             ready = topic.catch_up() => ready.unwrap_err().to_string(),
         };
         assert!(
-            error.starts_with("the topic t was not read in time: ") && error.contains("no port"),
+            error.starts_with("timed out while reading the topic t to its end: ")
+                && error.contains("no port"),
             "{error}"
         );
     }

@@ -49,7 +49,8 @@ pub enum LoginError {
     WrongCertificate(String),
     /// The request claims to come from another service, and cannot prove it.
     #[error(
-        "the ticket of another node cannot be verified: check that node's clock and the broker that it uses"
+        "cannot authenticate a request that another node forwarded: check that the nodes' clocks agree, and \
+         that both use the same Kafka cluster"
     )]
     WrongTicket,
     /// Too many passwords wait for their check.

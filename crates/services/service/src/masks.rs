@@ -28,7 +28,8 @@ pub struct Masks(Vec<(String, Vec<String>)>);
 /// A text that names no fields of topics.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "'{0}' does not specify fields of a topic; write them without quotes as customers:email,card.number;pay-*:iban"
+    "'{0}' is not a valid mask; expected TOPIC:FIELD,FIELD without quotes and with ; between topics, such \
+     as customers:email,card.number;pay-*:iban"
 )]
 pub struct InvalidMasks(String);
 

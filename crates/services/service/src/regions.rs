@@ -31,7 +31,7 @@ pub enum ResidencyError {
     )]
     Disjoint(String),
     /// The cluster has not answered.
-    #[error("cannot read or set the region of a topic: {0}")]
+    #[error("cannot read or set the region (ottla.placement) of a topic: {0}")]
     Client(#[from] ClientError),
 }
 

@@ -29,17 +29,22 @@ pub(crate) enum Forbidden {
     #[error("the model {name} may not be used: {denied}")]
     Model { name: String, denied: Denied },
     #[error(
-        "{0} has fields that ottla.console.masks hides, so streaming SQL on it needs the role administer; use the query port to read its other fields"
+        "{0} has fields that ottla.console.masks hides, so streaming SQL on it needs the console \
+         role administer; query its other fields on the PostgreSQL port (ottla.query.listener)"
     )]
     Masked(String),
     #[error("{0}")]
     Token(String),
     #[error("the new owner must be you or one of your teams; only an administrator can choose {0}")]
     NewOwner(Principal),
-    #[error("it belongs to {0}; only an administrator can transfer it to a single user")]
+    #[error(
+        "the current owner is the team {0}; only an administrator can transfer ownership from a team to a \
+         single user"
+    )]
     OfTeam(Principal),
     #[error(
-        "{0} cannot own it: check the name, and that this principal has permission to read the sources, write the result and use the models"
+        "{0} cannot become the owner: check the name, and that this principal has permission to read the \
+         sources, write the result and use the models"
     )]
     UnfitOwner(Principal),
 }

@@ -40,7 +40,7 @@ pub(crate) enum ConnectionError {
         source: EncodeError,
     },
     /// A request that has no response failed, such as produce with acks=0.
-    #[error("a request that expects no response failed: {0}")]
+    #[error("a request failed with an error that cannot be sent in a response: {0}")]
     Closed(String),
     /// The client broke the TLS protocol or was not trusted.
     #[error(transparent)]

@@ -52,7 +52,10 @@ pub(super) enum FollowError {
     #[error(transparent)]
     Append(#[from] AppendError),
     /// Records must be saved before they are cut off.
-    #[error("cannot truncate records that the leader does not have until a copy of them is saved: {0}")]
+    #[error(
+        "cannot save a copy of the records that the leader does not have, so this replica does not truncate \
+         them yet: {0}"
+    )]
     Unsaved(StorageError),
     /// The position of a truncation cannot be found among corrupt batches.
     #[error(transparent)]

@@ -65,7 +65,10 @@ pub enum MirrorFailure {
     #[error(transparent)]
     Truncate(#[from] ManagerError),
     /// The controller raises the epoch within seconds.
-    #[error("the source's leader epoch {0} is not yet lower than this cluster's leader epoch")]
+    #[error(
+        "mirroring waits for the controller to raise the partition's leader epoch above the source \
+         cluster's leader epoch {0}, which usually takes seconds"
+    )]
     Epoch(LeaderEpoch),
 }
 

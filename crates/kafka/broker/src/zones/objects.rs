@@ -107,7 +107,7 @@ impl Objects {
         let result = match timeout(limit, request).await {
             Ok(result) => result.map_err(|error| error.message),
             Err(_) => Err(format!(
-                "the store has not responded to a {kind} request within {} ms",
+                "the object store has not responded to a {kind} request within {} ms",
                 limit.as_millis()
             )),
         };

@@ -64,7 +64,11 @@ pub(super) fn check_rules_stay(records: &[VersionedRecord]) -> Result<(), ApiErr
         MetadataRecord::Config(config) => [PREFIXES, STORE_RACK].into_iter().find(|key| config.name == *key),
         _ => None,
     });
-    key.map_or(Ok(()), |key| Err(invalid(format!("Change {key} separately, in a request without topics."))))
+    key.map_or(Ok(()), |key| {
+        Err(invalid(format!(
+            "{key} cannot be changed in the same request as topic settings; change it in a separate request"
+        )))
+    })
 }
 
 impl Controller {

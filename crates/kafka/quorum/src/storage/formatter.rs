@@ -84,7 +84,10 @@ pub enum FormatError {
          the others. Here there are no others left to format: just start the node."
     )]
     AllFormatted(String),
-    #[error("{0}. The node is already formatted, for the cluster that was read: just start it.")]
+    #[error(
+        "{0}. The node is already formatted with the cluster id in that file: to keep that id, just start \
+         the node."
+    )]
     FormattedForOtherCluster(DirectoriesError),
     #[error("No available log directories to format.")]
     NoneAvailable,

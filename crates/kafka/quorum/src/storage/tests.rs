@@ -174,8 +174,8 @@ fn formatted_directories_are_not_changed() {
     let error = rig.format(&other).unwrap_err().to_string();
     assert!(
         error.ends_with(
-            "Expected other, but read AAAAAAAAAAAAAAAAAAAAAQ. The node is already formatted, for the cluster that was read: \
-             just start it."
+            "Expected other, but read AAAAAAAAAAAAAAAAAAAAAQ. The node is already formatted with the \
+             cluster id in that file: to keep that id, just start the node."
         ),
         "{error}"
     );

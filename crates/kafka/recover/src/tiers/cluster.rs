@@ -142,8 +142,8 @@ pub async fn relist(
     {
         if Instant::now() >= deadline {
             return Err(RecoverError(format!(
-                "{METADATA_TOPIC} does not exist, or the user is not authorized to describe it; see \
-                 ottla disk"
+                "{METADATA_TOPIC} does not exist, or the user is not authorized to describe it; check the \
+                 user's ACLs, and run ottla disk to see whether tiered storage is failing"
             )));
         }
         sleep(PAUSE).await;

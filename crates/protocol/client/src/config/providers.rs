@@ -191,7 +191,9 @@ impl Provider {
                     Err("Kubernetes secrets can be used only for the configuration file of a node".to_owned())
                 }
             },
-            Self::Unset => Err(format!("the provider has no class, expected {CLASSES}")),
+            Self::Unset => {
+                Err(format!("config.providers.NAME.class is not set for this provider; set it to {CLASSES}"))
+            }
         }
     }
 }
@@ -296,6 +298,6 @@ mod tests {
             error.starts_with("invalid value com.shop.Vault for configuration config.providers.vault.class")
         );
         let error = resolve(&entries[..1], "${vault:a:b}").unwrap_err();
-        assert!(error.contains("the provider has no class"), "{error}");
+        assert!(error.contains("class is not set for this provider"), "{error}");
     }
 }

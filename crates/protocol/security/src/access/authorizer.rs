@@ -161,7 +161,8 @@ impl Authorizer {
             own.into_iter().chain(self.groups.doubtful(user)).filter(|name| !denies_team(name)).collect();
         match only_own.into_iter().flat_map(|name| rules.of(name)).find(is_evaded) {
             Some(denial) => Err(format!(
-                "{user} cannot act as the team {}, since an ACL for {} denies some of the team's permissions",
+                "{user} cannot act as the team {}, since that would bypass a DENY ACL for {} on an \
+                 operation that the team is allowed",
                 team.name(),
                 denial.principal
             )),

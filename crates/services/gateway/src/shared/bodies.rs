@@ -142,7 +142,7 @@ impl Budget {
 }
 
 #[derive(Debug, thiserror::Error)]
-#[error("too many request bodies are being received at once")]
+#[error("the node has reached its memory limit for incoming request bodies; try again later")]
 struct NoRoom;
 
 /// Whether an error, or one of its causes, is ours.

@@ -15,13 +15,21 @@ pub enum Refusal {
     #[error("the header {0} is missing")]
     Missing(String),
     /// A header has another form than the webhook expects.
-    #[error("the header {0} does not have the format expected for this sender")]
+    #[error(
+        "the header {0} does not have the format that this webhook expects; check that the webhook's preset \
+         or signature settings match the sender"
+    )]
     Malformed(String),
     /// The signature is that of another text or secret.
-    #[error("signed with another secret, or modified in transit")]
+    #[error(
+        "the signature does not match: the request was signed with another secret, or modified in transit"
+    )]
     WrongSignature,
     /// The signature is that of another text or secret, and the URL is part of the text.
-    #[error("signed with another secret or for another URL than {0}, or modified in transit")]
+    #[error(
+        "the signature does not match: the request was signed with another secret or for a URL other than \
+         {0}, or modified in transit"
+    )]
     WrongSignatureOrUrl(String),
     /// The body is not the one whose hash is signed.
     #[error("the body does not match the hash in the signed URL")]
@@ -36,7 +44,7 @@ pub enum Refusal {
     #[error("the password does not match the webhook's secret")]
     WrongPassword,
     /// The token of a subscription is wrong.
-    #[error("the verify token does not match the webhook's verify token")]
+    #[error("the verify token in the subscription request does not match the webhook's --verify-token")]
     WrongVerifyToken,
     /// The webhook accepts anything, but the listener can be reached by others.
     #[error(
@@ -68,7 +76,7 @@ pub enum Refusal {
     #[error("over the quota of User:webhook.{0}")]
     OverQuota(String),
     /// Too many bodies are under way.
-    #[error("too many request bodies are being received at once")]
+    #[error("the node has reached its memory limit for incoming request bodies; try again later")]
     Busy,
     /// The user may not write to the topic.
     #[error(

@@ -61,7 +61,8 @@ pub enum Packet {
 /// A packet that has no form on the wire.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "{0}: a string is longer than 65,535 bytes or contains the null character, or all is longer than 256 MiB"
+    "{0}: a string is longer than 65,535 bytes or contains the null character, or the packet is larger than \
+     256 MiB"
 )]
 pub struct Unencodable(pub PacketType);
 

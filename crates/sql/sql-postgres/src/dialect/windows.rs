@@ -186,7 +186,7 @@ impl Binder<'_> {
                 None if self.is_described => *number = Typed::constant(1i64),
                 None => {
                     return Err(QueryError::unsupported(format!(
-                        "{name} with a null or non-constant number"
+                        "{name} with a null or non-constant offset or bucket count"
                     )));
                 }
                 Some(..=0) if !["lag", "lead"].contains(&name) => {

@@ -77,7 +77,9 @@ pub(super) fn is_valid_property(name: &str) -> Result<Value, ApiError> {
         return Ok(true.into());
     }
     let known = properties::names().collect::<Vec<_>>().join(", ");
-    Err(ApiError::bad_request(format!("{name} has no effect on statements; use one of {known}")))
+    Err(ApiError::bad_request(format!(
+        "{name} is not a property that can be set for statements; use one of {known}"
+    )))
 }
 
 /// `/close-query`: stops a push query of the caller.

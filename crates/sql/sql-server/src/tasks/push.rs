@@ -409,7 +409,8 @@ impl Tasks {
                     bytes += std::mem::take(&mut task.output_bytes);
                     if bytes > RESULT_BYTES_MAX {
                         return Err(RunError::Query(format!(
-                            "the rows from one fetch exceed {} MiB; select less data, or use CREATE … AS SELECT",
+                            "the push query produces more than {} MiB of rows from a single fetch of its \
+                             source; select less data, or use CREATE … AS SELECT",
                             RESULT_BYTES_MAX >> 20
                         )));
                     }

@@ -34,7 +34,10 @@ pub(crate) enum SourceError {
         "the partition count of the topic {0} has increased, which this query cannot handle; run the query again"
     )]
     Repartitioned(KafkaString),
-    #[error("{0} has lost records that the query had read; run the query again")]
+    #[error(
+        "the log of partition {0} was truncated and no longer has records that the query had read; run the \
+         query again"
+    )]
     Truncated(TopicPartition),
     #[error(transparent)]
     Consumer(#[from] ConsumerError),

@@ -19,7 +19,7 @@ const CAPACITY_MAX: usize = 64;
 
 /// The bytes were not written by this crate.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("the bytes are not in Ottla's format: {0}")]
+#[error("a query's stored state or internal topic has data that is corrupt or was not written by Ottla: {0}")]
 pub struct CodecError(&'static str);
 
 /// Appends the encoding of values.

@@ -111,7 +111,8 @@ impl Keys {
         }
         if !key.bytes().all(|byte| byte.is_ascii_graphic()) {
             return Err(format!(
-                "{reference} resolves to text with spaces, line breaks or characters like \u{e4}, which is not an API key"
+                "{reference} resolves to text with spaces, line breaks or non-ASCII characters, which is \
+                 not a valid API key"
             ));
         }
         Ok(key.to_owned())
@@ -150,7 +151,7 @@ mod tests {
         for (reference, reason) in [
             ("${env:NO_SUCH_NAME}".to_owned(), "variable NO_SUCH_NAME is not set"),
             (format!("${{file:{}}}", path("no")), "has no file no"),
-            (format!("${{file:{}}}", path("two")), "is not an API key"),
+            (format!("${{file:{}}}", path("two")), "is not a valid API key"),
             (format!("${{file:{}}}", path("empty")), "it is empty"),
             ("${vault:a}".to_owned(), "no provider of this name"),
         ] {

@@ -79,7 +79,7 @@ fn value_for(name: &str, sql_type: &SqlType, expression: &Expr) -> Result<Value,
     if !is_castable(&from, sql_type)
         || from != SqlType::Varchar && *sql_type == SqlType::Varchar && !value.is_null()
     {
-        return Err(error(format!("the value is {from}, and must be {sql_type}")));
+        return Err(error(format!("the value has the type {from}, but the column has the type {sql_type}")));
     }
     let stored = cast(&value, &from, sql_type).map_err(|fault| error(fault.to_string()))?;
     if cast(&value, &from, &uncut(sql_type)).is_ok_and(|exact| is_cut(&stored, &exact)) {

@@ -93,7 +93,7 @@ pub async fn back_up(
             }
             Err(BackupError::Damaged(cause)) => {
                 return Err(BackupError::Damaged(format!(
-                    "{cause}; use --full to take a backup that does not depend on it"
+                    "{cause}; use --full to take a backup that does not depend on earlier runs"
                 )));
             }
             Err(error) => return Err(error),

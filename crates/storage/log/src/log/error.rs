@@ -136,7 +136,10 @@ pub enum ReadError {
     #[error("offset {0} is only in remote storage")]
     Remote(Offset),
     /// The records at this offset are missing or corrupt, or may depend on such records.
-    #[error("offset {0} cannot be read until this replica is repaired")]
+    #[error(
+        "offset {0} cannot be read because this replica has corrupt or missing records; the broker repairs \
+         it automatically if an intact copy exists"
+    )]
     Damaged(Offset),
 }
 

@@ -295,7 +295,7 @@ async fn fetch_batches(
     match store.blocking(move || zstd::bulk::decompress(&frames.concat(), len)).await {
         Ok(bytes) if bytes.len() == len => Ok(vec![bytes.into()]),
         Ok(bytes) => Err(TierError::Missing(format!(
-            "{key} is damaged: a piece has {} bytes instead of {len}",
+            "{key} is damaged: a range of it decompresses to {} bytes instead of {len}",
             bytes.len()
         ))),
         Err(error) => Err(TierError::Missing(format!("{key} is damaged: {error}"))),

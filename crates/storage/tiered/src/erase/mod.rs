@@ -142,7 +142,8 @@ async fn copy_anew(tier: &impl Tier, original: &Arc<RemoteSegment>) -> Result<bo
     let limit_ms = settings.abandoned_copy_ms / 2;
     if tier.now() - began >= limit_ms {
         return Err(TierError::Failed(format!(
-            "the new copy of offsets {} to {} took more than {limit_ms} ms; raise ottla.remote.abandoned.copy.ms",
+            "uploading the new copy of offsets {} to {}, without the erased records, took more than \
+             {limit_ms} ms; raise ottla.remote.abandoned.copy.ms",
             original.start_offset, original.end_offset
         )));
     }

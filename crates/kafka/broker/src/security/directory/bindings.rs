@@ -262,7 +262,10 @@ fn changes(image: &MetadataImage, bindings: &Bindings) -> Result<Vec<RowChange>,
 
     let added = changes.iter().filter(|change| !table.contains_key(&change.key)).count();
     if table.len() + added > ROWS_MAX {
-        return Err(format!("a cluster can store at most {ROWS_MAX} LDAP name bindings from other clusters"));
+        return Err(format!(
+            "the cluster would exceed its limit of {ROWS_MAX} mappings from user and group names to LDAP \
+             entries that are copied from other clusters"
+        ));
     }
     Ok(changes)
 }

@@ -201,7 +201,9 @@ impl NodeDirectory {
             && person.is_none()
             && Snapshot::has_domain(name)
         {
-            return Err(format!("the account of {name} is not known yet, and {failure}"));
+            return Err(format!(
+                "the LDAP account of {name} is not cached yet and cannot be looked up: {failure}"
+            ));
         }
 
         self.add_name(name);

@@ -116,7 +116,8 @@ impl Controller {
         let is_new = change.link.generation() == 0;
         if !is_new && former.cluster_id != settings.cluster_id {
             return Err(refused(format!(
-                "the mirror {name} follows another cluster, at {}; choose another name",
+                "the mirror {name} already exists with a different source cluster, at {}; choose another \
+                 mirror name",
                 former.source()
             )));
         }

@@ -116,8 +116,8 @@ impl Controller {
             if let Some(topic_id) = self.image.topics().topic_id(name) {
                 if !change.link.topic(name).is_some_and(|topic| topic.holds(topic_id)) {
                     return Err(refused(format!(
-                        "{name} is an ordinary topic of this cluster; if you do not need its records, \
-                         delete it with ottla topics --delete"
+                        "{name} exists in this cluster and is not mirrored by this mirror, so it is not \
+                         replaced; if you do not need its records, delete it with ottla topics --delete"
                     )));
                 }
                 change.records.push(VersionedRecord::new(

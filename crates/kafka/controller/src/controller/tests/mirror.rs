@@ -77,7 +77,7 @@ fn producer_ids_move_once() {
     assert!(next >= 1 << 40 && next % (1 << 40) == 0, "{next}");
     cluster.start_mirror("source");
     assert_eq!((cluster.image().next_producer_id(), cluster.phase("orders")), (next, Some(Phase::Following)));
-    assert!(cluster.start_mirror("other").error_message.contains("follows another cluster"));
+    assert!(cluster.start_mirror("other").error_message.contains("a different source cluster"));
 }
 
 #[test]

@@ -213,7 +213,7 @@ fn one_request_cannot_set_a_rule_and_tier_its_topic() {
         change(&ConfigResource::ALL_BROKERS, PREFIXES, Some("t:eu-*")),
         change(&ConfigResource::topic("t"), "remote.storage.enable", Some("true")),
     ];
-    assert_refused(alter(cluster, resources), "in a request without topics");
+    assert_refused(alter(cluster, resources), "change it in a separate request");
     assert_eq!(key_of(cluster, "t"), None);
 }
 

@@ -87,7 +87,10 @@ impl Share {
                 member.begin().await.map_err(|error| failed(error.to_string()))?;
                 tokio::spawn(member.run());
                 if !group.has_member(&broker.clients.admin).await {
-                    return Err(failed(format!("the share group {:.200} cannot be joined", group.name)));
+                    return Err(failed(format!(
+                        "timed out while joining the share group {:.200}; subscribe again",
+                        group.name
+                    )));
                 }
             }
             share.members.push((group.name, sender));

@@ -293,7 +293,8 @@ async fn until_stopped(engine: &Engine, groups: &[KafkaString]) -> Result<(), Ap
         if Instant::now() >= deadline {
             let server = shown_address(server);
             return Err(ApiError::failed(format!(
-                "the SQL server {server} does not stop the queries; all SQL servers must run this release"
+                "the SQL server {server} did not pause the affected queries for the erasure in time; check \
+                 that all SQL servers run this release"
             )));
         }
         sleep(POLL).await;

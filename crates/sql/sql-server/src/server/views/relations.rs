@@ -393,7 +393,7 @@ pub(super) async fn change_owner(
     rights.check_handover(&old.owner.principal, &owner, &Default::default())?;
     if !engine.rights(&owner).may_describe(name) {
         return Err(invalid(format!(
-            "{} cannot own {name}, since it lacks the permission DESCRIBE on that name",
+            "{} cannot own {name}, since it lacks the DESCRIBE permission on the topic of that name",
             owner.principal
         )));
     }

@@ -219,7 +219,9 @@ pub(super) const ALL: &[Function] = &[
             }
             let distance = end.checked_sub(start).ok_or_else(|| Fault::new("the series is too long"))?;
             if distance.signum() == -step.signum() {
-                return Err(Fault::new(format!("a step of {step} cannot reach from {start} to {end}")));
+                return Err(Fault::new(format!(
+                    "a step of {step} has the wrong sign for a series from {start} to {end}"
+                )));
             }
             let length = distance / step + 1;
             if length > LENGTH_MAX {

@@ -382,7 +382,7 @@ mod tests {
         let refusal = read_rules(None, Some("customers:email")).unwrap_err();
         assert!(refusal.contains("set ottla.console.roles="), "{refusal}");
         let refusal = read_rules(None, Some("email")).unwrap_err();
-        assert!(refusal.starts_with("ottla.console.masks: 'email' does not specify fields"), "{refusal}");
+        assert!(refusal.starts_with("ottla.console.masks: 'email' is not a valid mask"), "{refusal}");
     }
 
     #[test]
