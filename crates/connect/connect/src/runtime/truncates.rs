@@ -23,7 +23,8 @@ use super::worker::kafka_error;
 
 const POLL: Duration = Duration::from_millis(200);
 
-pub(super) const UNORDERED: &str = "its topic has several partitions, so consumers can apply the truncate event before older rows or after newer ones";
+/// Stored incidents are recognised by this text, so it must not change.
+pub(super) const UNORDERED: &str = "its topic has several partitions, so consumers can apply that event before older rows or after newer ones";
 
 /// Beyond so many keys, some get a second tombstone.
 const SEEN_MAX: usize = 1 << 20;

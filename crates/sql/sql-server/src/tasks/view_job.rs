@@ -14,8 +14,8 @@ use tokio::sync::{Notify, OnceCell, RwLock, oneshot};
 use super::runner_tasks::epochs::Handover;
 use super::view_host::Requests;
 
-/// How the errors begin that another attempt does not mend.
-pub(crate) const STUCK: &str = "the view cannot continue: ";
+/// The prefix of errors that a retry cannot fix. Servers of different releases recognise each other's errors by it, so it must not change.
+pub(crate) const STUCK: &str = "the view cannot go on: ";
 
 /// The records of one poll.
 pub(super) const RECORDS_MAX: usize = 8192;

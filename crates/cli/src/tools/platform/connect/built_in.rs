@@ -85,15 +85,12 @@ pub(super) async fn take_over(
         }
     }
     // The answer may be lost, since the worker ends at once.
-    if let Err(RestError::Refused { status: 401 | 403, message }) =
+    if let Err(RestError::Refused { status, message }) =
         rest.exchange("POST", HAND_OVER, None, PATIENCE).await
     {
-        return Err(anyhow!(
-            "the node's built-in Connect worker uses this port, and refused to hand its connectors over to \
-             Apache's worker: {message}; run this command as an administrator of the cluster, or choose another port with --port"
-        )
-        .into());
+        return Err(anyhow!(refusal_to_hand_over(status, &message)).into());
     }
+
     writeln!(
         console.out(),
         "The node hands its connectors over to Apache's worker until the node restarts."
@@ -111,6 +108,19 @@ pub(super) async fn take_over(
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
     Ok(())
+}
+
+fn refusal_to_hand_over(status: u16, message: &str) -> String {
+    let login = if matches!(status, 401 | 403) {
+        "run this command as an administrator of the cluster, or "
+    } else {
+        ""
+    };
+    format!(
+        "the node's built-in Connect worker uses this port, and refused to hand its connectors over to Apache's worker: {}; \
+         {login}choose another port with --port",
+        message.trim_end_matches('.')
+    )
 }
 
 fn of_another_cluster(host: &str) -> Stop {
@@ -142,5 +152,18 @@ async fn already_served(console: &mut Console<'_>, config: ClientConfig, host: &
         }
         Some(_) => Err(of_another_cluster(host)),
         None => Err(anyhow!("another program listens on {host}: choose another port with --port").into()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_missing_permission_asks_for_an_administrator() {
+        assert!(refusal_to_hand_over(403, "denied").contains("denied; run this command as an administrator"));
+        assert!(
+            refusal_to_hand_over(409, "encrypted.").ends_with("encrypted; choose another port with --port")
+        );
     }
 }

@@ -48,7 +48,9 @@ mod tests {
     #[test]
     fn new_snapshot_is_no_divergence() {
         assert!(is_harmless("repeated:public.orders", "gets all rows again"));
-        assert!(is_harmless("truncate:public.orders", &format!("was emptied, but {UNORDERED}")));
+        // Earlier releases have stored this text in the status topic.
+        let stored = "was emptied, but its topic has several partitions, so consumers can apply that event before older rows or after newer ones";
+        assert!(is_harmless("truncate:public.orders", stored));
         assert!(!is_harmless(
             "truncate:public.orders",
             "was emptied, but a transform drops the truncate event"
