@@ -51,6 +51,8 @@ SETTINGS = {
     "log.segment.delete.delay.ms": "10000",
     "log.cleaner.delete.retention.ms": "180000",
     "producer.id.expiration.ms": "600000",
+    "transactional.id.expiration.ms": "600000",
+    "offsets.retention.minutes": "10",
     "metadata.log.segment.ms": "60000",
     "metadata.log.max.snapshot.interval.ms": "60000",
     "metadata.max.retention.ms": "180000",
@@ -90,6 +92,10 @@ def prepare() -> Cluster:
     group = "share.auto.offset.reset=earliest,share.isolation.level=read_committed"
     cluster.tool("configs --alter --entity-type groups --entity-name shop.workers --add-config", group)
     deploy(cluster, 0)
+
+    # As in Kafka and ksqlDB, these topics keep all records. With the short log.roll.ms, each would leave a segment behind every minute.
+    for topic in re.findall(r"__remote_log_metadata|\S+_command_topic", cluster.tool("topics --list")):
+        cluster.tool(f"configs --alter --entity-type topics --entity-name {topic} --add-config segment.ms=604800000")
     return cluster
 
 

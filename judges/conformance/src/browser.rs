@@ -132,6 +132,13 @@ impl Browser {
         Ok(())
     }
 
+    /// Opens the page's folded sections until it shows a text, such as one of many warnings.
+    pub(crate) fn see_unfolded(&self, text: &str) -> anyhow::Result<()> {
+        let unfold = "document.querySelectorAll('details').forEach((section) => (section.open = true)); return document.body.innerText";
+        let seen = until(|| Ok(self.run(unfold)?.as_str().is_some_and(|shown| shown.contains(text))));
+        seen.or_else(|_| self.see(text))
+    }
+
     /// Runs a script and returns its result.
     pub(crate) fn run(&self, script: &str) -> anyhow::Result<Value> {
         self.command("execute/sync", &json!({"script": script, "args": []}))

@@ -134,7 +134,7 @@ fn run(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
         report.check("the bill follows the user's prices", || {
             browser.open(&format!("{page}#/cost/orders"))?;
             browser.see("Set broker.rack")?;
-            browser.see("$0.00 a month")?;
+            browser.see("$0.00 per month")?;
             browser.write("Disk, per GiB-month", "100000000\t")?;
             browser.see("ottla cost orders --prices disk=100000000")?;
             let text = browser.run("return document.querySelector('.summary b').innerText")?;

@@ -54,9 +54,9 @@ pub(super) fn run(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
     report.check("the overview is about all nodes", || {
         browser.see("Group billing has no members")?;
         cluster.node(3).kill()?;
-        browser.see("Start broker 3.")?;
+        browser.see_unfolded("Start broker 3.")?;
         cluster.node(3).start()?;
-        let remedy = "return document.body.innerText.includes('Start broker 3.')";
+        let remedy = "return document.body.textContent.includes('Start broker 3.')";
         until(|| Ok(browser.run(remedy)? == json!(false)))
     });
     report.check("the traffic of topics is measured", || {

@@ -75,7 +75,7 @@ pub(super) fn check(bed: &TestBed, report: &mut Report, browser: &Browser) -> an
         fs::write(&store, "a file in the place of the folder")?;
         produce(bed, &node)?;
         open("")?;
-        browser.see(&format!("Copying to {url} has failed since"))
+        browser.see_unfolded(&format!("Copying to {url} has failed since"))
     });
     report.check("turning tiered storage off says what is lost, and offers to stop copying", || {
         open("topics/logs/storage")?;
