@@ -1,4 +1,4 @@
-"""Random sets of objects move from one node to three secured ones. Usage: deployments.py WORK OTTLA quick|full"""
+"""Random sets of objects move from one node to three secured ones. Usage: deployments.py WORK OTTLA quick|full PART SEED"""
 
 import itertools
 import json
@@ -21,7 +21,8 @@ from secured_cluster import Cluster
 BINARY = sys.argv[2]
 ROUNDS = 5 if sys.argv[3] == "full" else 1
 SETS_PER_ROUND = 10
-SEED = int(os.environ.get("SEED", random.randrange(1 << 32)))
+FIRST_SET = int(sys.argv[4]) * ROUNDS * SETS_PER_ROUND
+SEED = int(sys.argv[5])
 
 SERVICES = ["connect", "console", "mqtt", "query", "registry", "rest", "sql", "webhook"]
 
@@ -145,8 +146,8 @@ def story(work: Path) -> Iterator[str]:
     run(BINARY, "profile", "create", "laptop", "--command-config", "laptop/admin.properties")
     assert len({profile["clusterId"] for profile in json.loads(run(BINARY, "profile", "list", "--json").stdout)}) == 2
 
-    for first in range(0, ROUNDS * SETS_PER_ROUND, SETS_PER_ROUND):
-        yield f"sets {first} to {first + SETS_PER_ROUND - 1} are exported, applied with kills, applied again and pruned (SEED={SEED})"
+    for first in range(FIRST_SET, FIRST_SET + ROUNDS * SETS_PER_ROUND, SETS_PER_ROUND):
+        yield f"sets {first} to {first + SETS_PER_ROUND - 1} are exported, applied with kills, applied again and pruned (--seed {SEED})"
         sets = [ObjectSet(first + index, work) for index in range(SETS_PER_ROUND)]
         in_parallel(sets, ObjectSet.build_on_laptop)
         in_parallel(sets, ObjectSet.deploy_with_kills)

@@ -168,6 +168,7 @@ pub(crate) const SCENARIOS: &[Entry] = &[
     entry(soak::SCENARIO, Full, &[Python], 450),
     entry(teams::KERBEROS, Changed(&[Base, Protocol]), &[Java, Python], 100),
     entry(test_server::SCENARIO, Changed(&[Node, Cli]), &[KafkaJs], 60),
+    entry(operating::STANDBY_CONNECTORS, Full, &[Python], 100),
     entry(operating::JOINING, Changed(&[Node, Cli]), &[Python], 90),
     entry(container::SCENARIO, Changed(&[Node, Packaging]), &[Kcat], 30),
     entry(operating::KUBERNETES, Changed(&[Node, Packaging]), &[Python], 120),

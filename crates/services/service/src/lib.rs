@@ -19,6 +19,7 @@ mod logins;
 mod masks;
 pub mod memory;
 mod metrics;
+mod mirrored_topics;
 mod passwords;
 mod peer;
 mod read_access;
@@ -42,6 +43,7 @@ pub use login_end::Login;
 pub use logins::{LoginError, LoginRules, Logins, TEAM_HEADER};
 pub use masks::{InvalidMasks, Mask, Masks};
 pub use metrics::{Metrics, Sample};
+pub use mirrored_topics::{MirroredTopic, mirrored_topics};
 pub use ottla_mirror::origin::{Resume, TopicIdentity, TopicMark};
 pub use ottla_secrets::{Keys, SecretError};
 pub use ottla_security::{

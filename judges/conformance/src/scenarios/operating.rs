@@ -36,6 +36,13 @@ pub(super) const RECOVERING: Scenario = Scenario {
     run: |bed, report| tell(bed, report, "recovering", || Ok(kafka_server(bed))),
 };
 
+pub(super) const STANDBY_CONNECTORS: Scenario = Scenario {
+    name: "standby-connectors",
+    about: "a standby cluster runs the connectors that a mirror has copied only after the promotion",
+    is_of_our_tools: true,
+    run: |bed, report| tell(bed, report, "standby_connectors", || Ok(Vec::new())),
+};
+
 const TIMEOUT: Duration = Duration::from_secs(900);
 
 pub(super) fn tell(

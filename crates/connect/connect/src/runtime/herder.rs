@@ -13,6 +13,7 @@ use super::java::needs_java;
 use super::leader::Leader;
 use super::membership::{Assignment, Membership};
 use super::rights::Owner;
+use super::standby::Standby;
 use super::task::{Order, Task};
 use super::worker::Worker;
 
@@ -67,6 +68,7 @@ impl Herder {
         // A leader whose work failed tries again, although nothing changes.
         let mut is_settled = true;
         let mut waiting: Vec<oneshot::Sender<()>> = Vec::new();
+        let mut standby = Standby::default();
         loop {
             let mut due = BTreeSet::new();
             tokio::select! {
@@ -87,9 +89,21 @@ impl Herder {
                 self.follow_leadership(&new).await;
             }
             assignment = new;
+
+            if !standby.may_run(&self.worker).await {
+                self.worker.java.set_needed(false);
+                self.stop_all();
+                is_settled = false;
+                continue;
+            }
+
             // Without a place in the group, other workers may run all connectors.
             self.worker.java.set_needed(assignment.problem.is_none() && needs_java(&self.worker));
-            is_settled = self.lead(&assignment).await;
+            // The leader's writes wait for as long as a topic is not writable, which must not keep the node from stopping.
+            is_settled = tokio::select! {
+                is_settled = self.lead(&assignment) => is_settled,
+                _ = stopped.wait_for(|stopped| *stopped) => break,
+            };
             for task in due {
                 self.stop(&task);
             }
@@ -226,9 +240,13 @@ impl Herder {
         }
     }
 
-    async fn end(mut self) {
+    fn stop_all(&mut self) {
         let ids: Vec<TaskId> = self.running.keys().cloned().collect();
         ids.iter().for_each(|id| self.stop(id));
+    }
+
+    async fn end(mut self) {
+        self.stop_all();
         let ended = async {
             for task in std::mem::take(&mut self.ending).into_values() {
                 let _ = task.await;

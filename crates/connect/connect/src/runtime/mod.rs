@@ -46,6 +46,7 @@ mod source_progress;
 mod source_topics;
 mod source_writer;
 mod sql_types;
+mod standby;
 mod state;
 mod state_dirs;
 mod task;

@@ -11,9 +11,8 @@ use ottla_client::admin::{
 use ottla_client::consumer::Consumer;
 use ottla_client::{Admin, CallOptions, ClientError, Target, TopicPartition};
 use ottla_mirror::EPOCH_LEAD;
-use ottla_mirror::messages::{Action, CARRIER_VERSION, MirrorRequest, MirrorResponse};
 use ottla_residency::PLACEMENT;
-use ottla_service::{TopicIdentity, topic_identity};
+use ottla_service::{MirroredTopic, TopicIdentity, mirrored_topics, topic_identity};
 use ottla_sql::topics::create_topic;
 use ottla_wire::api::metadata::{
     MetadataRequest, MetadataRequestTopic, MetadataResponse, MetadataResponseTopic,
@@ -244,33 +243,18 @@ async fn missing(job: &Job, topic: &str) -> String {
 
 /// A member of the query's group would keep a mirror from copying its offsets, and cannot write anyway.
 async fn check_writable(job: &Job, admin: &Admin) -> Result<(), RunError> {
-    let Ok(carrier) = MirrorRequest::new(Action::Status, "").wrap() else { return Ok(()) };
-    let options =
-        CallOptions { versions: Versions::new(CARRIER_VERSION, CARRIER_VERSION), ..CallOptions::default() };
-    let response =
-        match admin.client().call(&Target::Any, options, |_| carrier.clone(), |_| ErrorCode::None).await {
-            Err(error) if error.code() == ErrorCode::UnsupportedVersion => return Ok(()),
-            response => response?,
-        };
-    // Apache Kafka answers without a status.
-    for link in MirrorResponse::within(&response).into_iter().flat_map(|status| status.links) {
-        let is_restore = link.name.starts_with("restore-");
-        let is_needed = |topic: &str| {
-            [job.command_topic.as_str(), job.positions.name.as_str()].contains(&topic)
-                || job.outputs.iter().any(|output| output == topic)
-                || is_restore && job.input_of(topic).is_some()
-        };
-        let Some(topic) = link.topics.iter().map(|topic| topic.name.as_str()).find(|topic| is_needed(topic))
-        else {
-            continue;
-        };
-        return Err(RunError::Waiting(match is_restore {
-            true => format!("the query waits until the restore of the topic {topic} has ended"),
-            false => format!(
-                "the query runs only after the promotion of the mirror {}, which copies the topic {topic}",
-                link.name
-            ),
-        }));
-    }
-    Ok(())
+    let is_needed = |topic: &MirroredTopic| {
+        [job.command_topic.as_str(), job.positions.name.as_str()].contains(&topic.name.as_str())
+            || job.outputs.contains(&topic.name)
+            || topic.is_restored() && job.input_of(&topic.name).is_some()
+    };
+    let Some(topic) = mirrored_topics(admin).await?.into_iter().find(is_needed) else { return Ok(()) };
+
+    let MirroredTopic { name, mirror } = &topic;
+    Err(RunError::Waiting(match topic.is_restored() {
+        true => format!("the query waits until the restore of the topic {name} has ended"),
+        false => format!(
+            "the query runs only after the promotion of the mirror {mirror}, which copies the topic {name}"
+        ),
+    }))
 }

@@ -28,7 +28,9 @@ pub(in crate::scenarios) const RANDOM_SETS: Scenario = Scenario {
     is_of_our_tools: true,
     // The story has 50 sets, since all would exceed its time limit.
     run: |bed, report| {
-        (0..bed.pick(2, 1)).try_for_each(|_| tell(bed, report, "deployments", || Ok(Vec::new())))
+        let arguments =
+            |part: u64| [part, bed.seed.unwrap_or(1)].map(|number| number.to_string().into()).to_vec();
+        (0..bed.pick(2, 1)).try_for_each(|part| tell(bed, report, "deployments", || Ok(arguments(part))))
     },
 };
 
