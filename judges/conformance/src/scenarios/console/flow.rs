@@ -63,7 +63,11 @@ pub(super) fn check(bed: &TestBed, report: &mut Report, setup: &Setup<'_>, brows
 pub(super) fn find_query(browser: &Browser, flow: &str) -> anyhow::Result<()> {
     browser.open(&format!("{flow}?find=demo_suspects"))?;
     see_boxes(browser, &["producer:", "query:", "topic:demo_payments", "topic:demo_suspects"])?;
+
+    // The box of the view has the name of its topic, and comes first.
     browser.click("demo_suspects")?;
+    browser.see("Reads demo_payments")?;
+    browser.click("Its topic")?;
     browser.see("Produce a message")
 }
 
