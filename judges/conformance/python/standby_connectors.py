@@ -69,6 +69,10 @@ def story(work: Path) -> Iterator[str]:
     for sink in SINKS:
         assert "no active members" in ottla(f"consumer-groups --describe --group connect-{sink}"), sink
 
+    yield "the standby refuses to change them"
+    refused = run(BINARY, "connector", "pause", SINKS[0], status=1)
+    assert "ottla mirror promote main" in refused.stderr, refused.stderr
+
     yield "after the promotion, the standby continues where the source has stopped"
     stop(source)
     ottla("mirror promote main --now --yes")

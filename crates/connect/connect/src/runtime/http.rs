@@ -220,6 +220,12 @@ impl Api {
             return Err(Answer::error(503, &problem));
         }
         let outcome = self.decide(user, &request).await?;
+        if is_change
+            && !matches!(outcome, Outcome::Answer(_))
+            && let Some(cause) = super::standby::refusal(&self.worker).await
+        {
+            return Err(Answer::error(503, &cause));
+        }
         audit.begin(Some(&outcome)).await.map_err(|cause| Answer::error(503, &cause))?;
         self.carry_out(user, outcome, &request).await
     }

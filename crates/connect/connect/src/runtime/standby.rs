@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use ottla_service::mirrored_topics;
+use ottla_service::{MirroredTopic, mirrored_topics};
 
 use super::worker::Worker;
 
@@ -37,15 +37,10 @@ impl Standby {
             return false;
         }
 
-        if let Ok(Ok(topics)) = tokio::time::timeout(TIMEOUT, mirrored_topics(&worker.admin)).await {
-            let configs = worker.config.configs().name;
-            let mirror = topics.iter().find(|topic| topic.name == configs).map(|topic| &topic.mirror);
-            if self.handle_answer(mirror.is_some(), worker.now()) {
-                tracing::info!(
-                    mirror,
-                    "connectors do not run while {configs} is being copied from another cluster or a backup"
-                );
-            }
+        if let Some(mirrored) = mirrored_configs(worker).await
+            && self.handle_answer(mirrored.is_some(), worker.now())
+        {
+            tracing::info!("{}", mirrored.as_ref().map(cause).unwrap_or_default());
         }
         *self == Self::Writable
     }
@@ -59,6 +54,29 @@ impl Standby {
         let before = std::mem::replace(self, if is_mirrored { Self::Mirrored(now) } else { Self::Writable });
         is_mirrored && !matches!(before, Self::Mirrored(_))
     }
+}
+
+/// Why the connectors cannot be changed. The write would wait until the topic is writable.
+pub(super) async fn refusal(worker: &Worker) -> Option<String> {
+    mirrored_configs(worker).await?.as_ref().map(cause)
+}
+
+/// The topic with the connectors, if it is mirrored. The outer option is `None` if no broker answers.
+async fn mirrored_configs(worker: &Worker) -> Option<Option<MirroredTopic>> {
+    let topics = tokio::time::timeout(TIMEOUT, mirrored_topics(&worker.admin)).await.ok()?.ok()?;
+    let configs = worker.config.configs().name;
+    Some(topics.into_iter().find(|topic| topic.name == configs))
+}
+
+fn cause(topic: &MirroredTopic) -> String {
+    let MirroredTopic { name, mirror } = topic;
+    let remedy = match topic.is_restored() {
+        true => "wait until the restore has ended".to_owned(),
+        false => format!("change them on the source cluster, or run ottla mirror promote {mirror}"),
+    };
+    format!(
+        "the connectors are read-only and do not run while {name} is being copied to this cluster; {remedy}"
+    )
 }
 
 #[cfg(test)]
