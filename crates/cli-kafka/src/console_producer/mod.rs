@@ -1,5 +1,6 @@
 //! `console-producer`: sends each line of its input as a record, as Kafka's `ConsoleProducer` does.
 
+mod closing;
 mod lines;
 mod options;
 mod reader;
@@ -9,6 +10,7 @@ mod session;
 use ottla_cli_frame::{Arguments, ClientProperties, Console, Run, Stop, Syntax, Tool, inherit_login};
 use ottla_client::producer::{Producer, ProducerConfig};
 
+pub use closing::close_producer;
 use reader::LineReader;
 use schema::SchemaLines;
 pub use session::{LineHeader, LineRecord, RecordReader, Session, ToolStyle};

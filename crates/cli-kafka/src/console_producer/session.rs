@@ -3,13 +3,13 @@
 use std::borrow::Cow;
 use std::collections::VecDeque;
 use std::io;
-use std::time::Duration;
 
 use ottla_cli_frame::java::exception_class;
 use ottla_cli_frame::{Console, Stop, StopSignal, StopSignals};
 use ottla_client::producer::{Delivery, ProduceError, Producer, ProducerRecord};
 use ottla_record::{Header, Timestamp};
 
+use super::close_producer;
 use super::lines::Lines;
 
 /// The record that a line stands for.
@@ -66,15 +66,19 @@ impl Session {
         let style = self.style;
         let mut sending = Sending { session: self, prompts, sent: VecDeque::new(), arrived: 0 };
         let mut signals = StopSignals::listen()?;
-        let ended = tokio::select! {
-            ended = sending.send_lines(console) => ended,
+        let (ended, is_stopping) = tokio::select! {
+            ended = sending.send_lines(console) => (ended, false),
             signal = signals.next() => match signal {
-                StopSignal::Interrupt if style == ToolStyle::Ottla => Ok(()),
-                signal => Err(Stop::Status(signal.exit_status())),
+                StopSignal::Interrupt if style == ToolStyle::Ottla => (Ok(()), true),
+                signal => (Err(Stop::Status(signal.exit_status())), true),
             },
         };
-        // The producer has its own time limit for records that are still in flight.
-        sending.session.producer.close(Duration::MAX).await;
+
+        if let Some(signal) =
+            close_producer(&sending.session.producer, &mut signals, is_stopping, console).await?
+        {
+            return Err(Stop::Status(signal.exit_status()));
+        }
         sending.report(console, true)?;
         ended.map(|()| sending.arrived)
     }

@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 
 use jiff::Timestamp as Time;
 use ottla_cli_frame::{Console, Stop, StopSignals};
+use ottla_cli_kafka::console_producer::close_producer;
 use ottla_client::Admin;
 use ottla_client::admin::{ConfigResource, ConfigResourceType, DescribeConfigsOptions};
 use ottla_client::producer::{Delivery, ProduceError, Producer, ProducerRecord};
@@ -52,10 +53,12 @@ impl Import<'_> {
             ended = self.send(table, &mut deliveries, &mut bar, console) => ended,
             signal = signals.next() => Err(Stop::Status(signal.exit_status())),
         };
-        // The producer has its own time limit for records that are still in flight.
-        self.producer.close(Duration::MAX).await;
-        deliveries.collect();
+
         bar.clear(console)?;
+        let is_stopping = matches!(ended, Err(Stop::Status(_)));
+        let signal = close_producer(&self.producer, &mut signals, is_stopping, console).await?;
+        let ended = signal.map_or(ended, |signal| Err(Stop::Status(signal.exit_status())));
+        deliveries.collect();
         let Deliveries { arrived, first_error, .. } = deliveries;
         let topic = self.topic;
         let ended = match first_error {
