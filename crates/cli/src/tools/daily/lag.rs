@@ -194,6 +194,9 @@ pub(crate) fn lag(row: &OffsetRow, tails: &EmptyTails) -> Option<i64> {
     Some(if tails.contains(&row.partition, start) { 0 } else { end - start })
 }
 
+/// The title of a consumer group's offsets. A queue has counts in their place.
+const COMMITTED: &str = "COMMITTED";
+
 pub(crate) const GROUP_COLUMNS: [Column; 4] =
     [Column::Left("GROUP"), Column::Left("STATE"), Column::Right("MEMBERS"), Column::Right("LAG")];
 
@@ -245,6 +248,8 @@ async fn of_all(
     let beginning = described().filter(|(_, rows)| rows.iter().any(|row| counts_all(row, &tails)));
     let beginning: Vec<String> = beginning.map(|(group, _)| group.group_id.to_string()).collect();
     write_note(console, &beginning)?;
+    let overtaken = described().filter(|(group, rows)| !is_queue(group) && rows.iter().any(is_overtaken));
+    write_overtaken(console, &Vec::from_iter(overtaken.map(|(group, _)| group.group_id.to_string())))?;
     write_unknown(console, described().flat_map(|(_, rows)| rows))?;
     let mut failed = found
         .iter()
@@ -324,6 +329,22 @@ fn write_note(console: &mut Console<'_>, without: &[String]) -> std::io::Result<
     )
 }
 
+/// Whether the partition no longer has the record at the committed offset. A single offset does not count: it is usually a marker.
+fn is_overtaken(row: &OffsetRow) -> bool {
+    row.offset.zip(row.start).is_some_and(|(committed, start)| start - committed > 1)
+}
+
+fn write_overtaken(console: &mut Console<'_>, names: &[String]) -> std::io::Result<()> {
+    if names.is_empty() {
+        return Ok(());
+    }
+    writeln!(
+        console.err()?,
+        "Records after the committed offset have been deleted, usually by retention, and the lag does not include them: {}.",
+        some_of(names)
+    )
+}
+
 async fn of_group(admin: &Admin, id: &str, is_json: bool, console: &mut Console<'_>) -> Result<(), Stop> {
     let (mut groups, tails) = lags_of(admin, &[id.into()]).await;
     let unknown = |error| Stop::Message(undescribed(id, &error));
@@ -333,7 +354,7 @@ async fn of_group(admin: &Admin, id: &str, is_json: bool, console: &mut Console<
     }
 
     let offset_title =
-        if group.as_ref().is_some_and(|(group, _)| is_queue(group)) { "SETTLED" } else { "COMMITTED" };
+        if group.as_ref().is_some_and(|(group, _)| is_queue(group)) { "SETTLED" } else { COMMITTED };
     Ok(write_group(console, id, offset_title, group.map(|(_, rows)| rows).unwrap_or_default(), &tails)?)
 }
 
@@ -378,6 +399,8 @@ fn write_group(
     let without: Vec<String> =
         rows.iter().filter(|row| counts_all(row, tails)).map(|row| row.partition.to_string()).collect();
     write_note(console, &without)?;
+    let overtaken = rows.iter().filter(|row| offset_title == COMMITTED && is_overtaken(row));
+    write_overtaken(console, &Vec::from_iter(overtaken.map(|row| row.partition.to_string())))?;
     write_unknown(console, rows.iter())
 }
 
@@ -422,6 +445,16 @@ mod tests {
             The lag is measured from the first record where there is no valid committed offset: orders-2. Consumers with auto.offset.reset=latest, the default, will start at the end instead.
         "#]]
         .assert_eq(&String::from_utf8(err).unwrap());
+    }
+
+    #[test]
+    fn deleted_unread_records_are_reported_without_a_lag() {
+        let (mut out, mut err) = (Vec::new(), Vec::new());
+        let rows = vec![row(0, Some(0), 2, None), row(1, Some(1), 2, None)];
+        write_group(&mut Console::new(&mut out, &mut err), "g", COMMITTED, rows, &EmptyTails::default())
+            .unwrap();
+
+        assert!(String::from_utf8(err).unwrap().ends_with("the lag does not include them: orders-0.\n"));
     }
 
     #[test]

@@ -150,7 +150,9 @@ pub(super) async fn request_rows(
     };
     let mut answers: FuturesUnordered<_> = others.iter().map(request).collect();
     let mut all = Answered::default();
-    let mut failure = "a partition is being moved".to_owned();
+    let mut failure =
+        "a partition is being moved, or the table's query is not running; SHOW QUERIES shows its state"
+            .to_owned();
     while let Some(answer) = answers.next().await {
         match answer {
             // While a partition moves, two servers may have it. Its rows must not be returned twice.

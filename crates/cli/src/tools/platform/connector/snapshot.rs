@@ -212,7 +212,9 @@ mod tests {
         assert_eq!(address(json!({ "signal.enabled.channels": "source" }), true).unwrap_err(), off);
         assert_eq!(address(json!({}), false).unwrap_err(), off);
         assert_eq!(address(json!({ "signal.enabled.channels": "kafka" }), false), to("shop-signal"));
-        assert!(address(json!({ "topic.prefix": "${env:A}" }), true).unwrap_err().contains("provider variable"));
+        assert!(
+            address(json!({ "topic.prefix": "${env:A}" }), true).unwrap_err().contains("provider variable")
+        );
         assert!(
             address(json!({ "connector.class": "FileStreamSource" }), true)
                 .unwrap_err()
