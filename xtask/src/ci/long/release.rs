@@ -34,16 +34,14 @@ const RESULTS: &str = "docs/reference/test-results.md";
 const SOAK: &str = "judges/soak.txt";
 const SOAK_MINUTES: &str = "120";
 
-/// What the files of a release are built from.
-const PRODUCT: [&str; 11] = [
+/// What the programs, packages and images that the shards test are built from.
+const PRODUCT: [&str; 9] = [
     "crates",
     "packaging",
     "Cargo.toml",
     "Cargo.lock",
     "rust-toolchain.toml",
     ".cargo",
-    "judges/training",
-    "xtask/src/dist",
     "xtask/src/image.rs",
     "xtask/src/package",
     "xtask/src/programs.rs",
