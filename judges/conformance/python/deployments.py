@@ -93,6 +93,11 @@ class ObjectSet:
 
         ottla("apply", self.exported, "production")
 
+        # A sink's task starts after the connector has been created, and then creates its dead-letter topic.
+        connectors = json.loads((self.folder / "written/connectors.yaml").read_text("utf-8-sig"))["connectors"]
+        for name in (connector["name"] for connector in connectors):
+            until(lambda: f"{name}-dead-letters:0:0" in end_offsets(), f"the task of {name}", 60)
+
     def check_repetition(self) -> None:
         output = ottla("apply", self.exported, "production")
         assert output.endswith("No changes.\n"), output
