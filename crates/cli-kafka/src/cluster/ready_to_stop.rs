@@ -75,7 +75,9 @@ pub(super) async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Res
     let mut has_waited = false;
     loop {
         let is_over = started.elapsed() >= wait;
-        let mut reasons = match View::of(&admin, limit, node).await {
+        let view = View::of(&admin, limit, node).await;
+        let brokers = view.as_ref().map_or(0, |view| view.membership.brokers.len());
+        let mut reasons = match view {
             Ok(view) => view.reasons(node)?,
             Err(error) => {
                 vec![Reason {
@@ -92,15 +94,7 @@ pub(super) async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Res
         if is_over || is_lasting {
             writeln!(console.out(), "Node {node} is not ready to stop.")?;
             reasons.iter().try_for_each(|reason| writeln!(console.out(), "  {}", reason.text))?;
-            let remedy = match is_lasting {
-                true => {
-                    "Add replicas with `ottla balance --replication-factor 3`, or accept the outage with --ignore-too-few-replicas."
-                }
-                false => {
-                    "`ottla top` lists the nodes that are down. Use --wait 10m to wait for replicas to catch up."
-                }
-            };
-            writeln!(console.out(), "{remedy}")?;
+            writeln!(console.out(), "{}", remedy(is_lasting, brokers))?;
             return Err(Stop::Status(1));
         }
         if !has_waited {
@@ -108,6 +102,20 @@ pub(super) async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Res
             has_waited = true;
         }
         tokio::time::sleep(PAUSE).await;
+    }
+}
+
+const fn remedy(is_lasting: bool, brokers: usize) -> &'static str {
+    match (is_lasting, brokers) {
+        (false, _) => {
+            "`ottla top` lists the nodes that are down. Use --wait 10m to wait for replicas to catch up."
+        }
+        (true, 0..3) => {
+            "A cluster needs three nodes to tolerate a stopped one. Add nodes, or accept the outage with --ignore-too-few-replicas."
+        }
+        (true, _) => {
+            "Add replicas with `ottla balance --replication-factor 3`, or accept the outage with --ignore-too-few-replicas."
+        }
     }
 }
 
@@ -251,6 +259,12 @@ mod tests {
             "Partitions that have no replica to spare would lose their leader: one-0",
         ];
         assert_eq!(reasons(&view, 1), expected.map(|text| (text.to_owned(), true)));
+    }
+
+    #[test]
+    fn three_replicas_are_advised_only_if_there_are_three_brokers() {
+        let advises_replicas = |brokers| remedy(true, brokers).contains("--replication-factor 3");
+        assert_eq!([1, 2, 3].map(advises_replicas), [false, false, true]);
     }
 
     #[test]
