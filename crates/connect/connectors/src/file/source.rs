@@ -112,8 +112,9 @@ impl FileSource {
             Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => {
                 let (file, name) = (&self.file, &self.connector);
                 Err(TaskError::Stop(format!(
-                    "{file} is shorter than the {position} bytes that were read: for a new file, run ottla connector stop {name}, \
-                     reset-offsets {name} and resume {name}"
+                    "{file} is shorter than the {position} bytes that the connector has already read, so it was truncated or replaced. \
+                     To read it from the start, run `ottla connector stop {name}`, `ottla connector reset-offsets {name}` and \
+                     `ottla connector resume {name}`"
                 )))
             }
             Err(error) => Err(failed(&self.file, &error)),
