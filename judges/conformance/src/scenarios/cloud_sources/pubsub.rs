@@ -85,7 +85,7 @@ pub(super) fn check_mistakes(site: &Site<'_>) -> anyhow::Result<()> {
     )?;
     site.explains(
         &format!("{sink} cps.topic=locked"),
-        "give ottla@acme.example the role roles/pubsub.publisher",
+        "grant ottla@acme.example the role roles/pubsub.publisher",
     )?;
     site.produce("odd", &format!("a:first\n{}:long key\nc:unfit\nd:last\n", "b".repeat(1025)))?;
     let letters = "errors.tolerance=all errors.deadletterqueue.topic.name=letters errors.deadletterqueue.topic.replication.factor=1";
