@@ -154,7 +154,11 @@ async fn search(
                 |_| ConnectionError::ConnectTimedOut { address: target.to_string(), after: limit };
             let opened = async {
                 let stream = connector.connect(target, config).await?;
-                config.security.encrypt(stream, &address.host).await
+                config
+                    .security
+                    .encrypt(stream, &address.host)
+                    .await
+                    .map_err(|error| first_handshake(address, error))
             };
             let stream = timeout_at(turn, opened).await.map_err(timed_out)??;
             Ok::<_, ConnectionError>((target, stream))
@@ -183,6 +187,16 @@ async fn search(
         if !is_first_round {
             sleep(PAUSE).await;
         }
+    }
+}
+
+/// A server that ends the very first handshake most likely has no TLS, so waiting for it would only delay the error.
+fn first_handshake(address: &Address, error: ConnectionError) -> ConnectionError {
+    match error {
+        ConnectionError::Broken(error) => {
+            ConnectionError::Tls { host: address.host.clone(), problem: error.to_string() }
+        }
+        error => error,
     }
 }
 

@@ -1,8 +1,8 @@
 //! Protects connections: TLS around the stream, then a login.
 
-use std::fmt;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::{fmt, io};
 
 use base64::Engine;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
@@ -213,7 +213,8 @@ impl Security {
     ///
     /// # Errors
     ///
-    /// The node speaks no TLS, or one of both sides does not trust the other.
+    /// [`ConnectionError::Tls`] if the node speaks no TLS or one side does not trust the other, and [`ConnectionError::Broken`] if
+    /// the connection ends during the handshake.
     pub async fn encrypt(
         &self,
         stream: Box<dyn Transport>,
@@ -224,7 +225,7 @@ impl Security {
         let name = ServerName::try_from(host.to_owned()).map_err(|error| failed(error.to_string()))?;
         let stream = BufReader::with_capacity(ENCRYPTED_READ_BYTES, stream);
         let connected = TlsConnector::from(config).connect(name, stream).await;
-        let stream = connected.map_err(|error| failed(explain(&error)))?;
+        let stream = connected.map_err(|error| handshake_error(host, &error))?;
         Ok(Box::new(stream))
     }
 
@@ -370,40 +371,62 @@ fn call<T>(answer: Result<T, CallError>) -> Result<T, ConnectionError> {
     })
 }
 
+/// Only an error of TLS itself is a refusal. A node that is stopped during a handshake just ends the connection, and clients must
+/// retry, as Kafka's do.
+fn handshake_error(host: &str, error: &io::Error) -> ConnectionError {
+    if let Some(error) = error.get_ref().and_then(|inner| inner.downcast_ref()) {
+        return ConnectionError::Tls { host: host.to_owned(), problem: explain(error) };
+    }
+
+    let problem = match error.kind() {
+        io::ErrorKind::UnexpectedEof => {
+            "the node closed the connection: its port may speak no TLS".to_owned()
+        }
+        _ => error.to_string(),
+    };
+    ConnectionError::Broken(Arc::new(io::Error::new(error.kind(), problem)))
+}
+
 /// Explains why a TLS handshake has failed, and what helps.
-fn explain(error: &std::io::Error) -> String {
+fn explain(error: &rustls::Error) -> String {
     use rustls::{AlertDescription, CertificateError, Error, InvalidMessage};
-    let inner = error.get_ref().and_then(|inner| inner.downcast_ref::<Error>());
-    match inner {
-        Some(Error::InvalidCertificate(CertificateError::UnknownIssuer)) => {
+    match error {
+        Error::InvalidCertificate(CertificateError::UnknownIssuer) => {
             "the node's certificate is not trusted: ssl.truststore.location must point to a trust store \
              with its CA certificate"
                 .to_owned()
         }
-        Some(Error::InvalidMessage(InvalidMessage::InvalidContentType)) => {
+        Error::InvalidMessage(InvalidMessage::InvalidContentType) => {
             "the port speaks no TLS: set security.protocol=PLAINTEXT or SASL_PLAINTEXT".to_owned()
         }
-        Some(Error::AlertReceived(AlertDescription::CertificateRequired)) => {
+        Error::AlertReceived(AlertDescription::CertificateRequired) => {
             "the node requires a certificate: set ssl.keystore.location".to_owned()
         }
-        Some(Error::InvalidCertificate(
-            CertificateError::Expired | CertificateError::ExpiredContext { .. },
-        )) => "the node's certificate has expired: replace its key store, or check this machine's clock"
-            .to_owned(),
-        Some(Error::AlertReceived(AlertDescription::CertificateExpired)) => {
+        Error::InvalidCertificate(CertificateError::Expired | CertificateError::ExpiredContext { .. }) => {
+            "the node's certificate has expired: replace its key store, or check this machine's clock"
+                .to_owned()
+        }
+        Error::AlertReceived(AlertDescription::CertificateExpired) => {
             "this client's certificate has expired: replace its key store".to_owned()
         }
-        Some(error) => error.to_string(),
-        None if error.kind() == std::io::ErrorKind::UnexpectedEof => {
-            "the node closed the connection: its port may speak no TLS".to_owned()
-        }
-        None => error.to_string(),
+        error => error.to_string(),
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn connection_that_ends_during_a_handshake_is_not_a_refusal() {
+        for kind in [io::ErrorKind::ConnectionReset, io::ErrorKind::BrokenPipe, io::ErrorKind::UnexpectedEof]
+        {
+            assert!(!handshake_error("a", &kind.into()).is_refusal(), "{kind}");
+        }
+
+        let untrusted = rustls::Error::InvalidCertificate(rustls::CertificateError::UnknownIssuer);
+        assert!(handshake_error("a", &io::Error::new(io::ErrorKind::InvalidData, untrusted)).is_refusal());
+    }
 
     #[test]
     fn unsigned_tokens_hold_claims_and_times() {
