@@ -5,6 +5,7 @@ import json
 import os
 import sys
 from collections.abc import Iterator
+from concurrent.futures import Future, ThreadPoolExecutor
 from pathlib import Path
 
 from checking import until
@@ -201,6 +202,39 @@ def check_secrets() -> Iterator[str]:
     expect(ottla("schema list --registry http://localhost:9", status=1), "must not be sent to another cluster")
 
 
+def check_concurrent_deletions() -> Iterator[str]:
+    names = [f"passing{number}" for number in range(40)]
+    tile = {"title": "one", "sql": "SELECT 1"}
+    model = "CREATE MODEL {} WITH (provider = 'openai', model = 'm', url = 'http://127.0.0.1:9/v1');\n"
+    view = "CREATE MATERIALIZED VIEW {} AS SELECT count(*) AS total FROM counted;\n"
+    files = {
+        "views": ("a.sql", "CREATE SOURCE counted (amount bigint);\n" + "".join(map(view.format, names))),
+        "models": ("a.sql", "".join(map(model.format, names))),
+        "topics": ("a.yaml", json.dumps({"topics": [{"name": name} for name in names]})),
+        "schemas": ("a.yaml", json.dumps({"schemas": [{"subject": name, "file": "a.avsc"} for name in names]})),
+        "boards": ("a.yaml", json.dumps({"boards": [{"name": name, "tiles": [tile]} for name in names]})),
+    }
+    write("passing", "a.avsc", '"string"')
+
+    for kind, (file, text) in files.items():
+        yield f"export succeeds while another user deletes {kind}"
+        write("passing", file, text)
+        ottla("apply passing")
+        Path("passing", file).unlink()
+
+        with ThreadPoolExecutor() as pool:
+            pruning = pool.submit(ottla, "apply passing --prune --allow-data-loss")
+            for export in [pool.submit(export_until, pruning, f"snapshot{number}") for number in range(3)]:
+                export.result()
+            pruning.result()
+        expect(ottla("export snapshot0 --prefix passing --force"), "Exported no objects")
+
+
+def export_until(work: Future[str], folder: str) -> None:
+    while not work.done():
+        ottla(f"export {folder} --prefix passing --force")
+
+
 def check_member(cluster: Cluster) -> Iterator[str]:
     yield "a member's export keeps the files that it cannot see in full"
     ottla("configs --alter --entity-type users --entity-name ann --add-config SCRAM-SHA-512=[password=ann-secret]")
@@ -246,6 +280,7 @@ def story(work: Path) -> Iterator[str]:
     yield from check_team_jobs()
     yield from check_secrets()
     yield from check_placement()
+    yield from check_concurrent_deletions()
     yield from check_member(cluster)
 
 

@@ -219,12 +219,26 @@ impl Session {
         }
 
         for model in items("models") {
-            let name = identifier(text(&model["name"]));
-            let described =
-                self.entities(&format!("DESCRIBE MODEL {name};")).await?.pop().unwrap_or_default();
-            declarations.push(Declaration::of_statement(&model_statement(&name, &described))?);
+            declarations.extend(self.model_declaration(text(&model["name"])).await?);
         }
         Ok((declarations, hidden))
+    }
+
+    /// `None` if another user has dropped the model since it was listed.
+    async fn model_declaration(&self, name: &str) -> Result<Option<Declaration>, ShellError> {
+        let quoted = identifier(name);
+        let error = match self.entities(&format!("DESCRIBE MODEL {quoted};")).await {
+            Ok(mut described) => {
+                let statement = model_statement(&quoted, &described.pop().unwrap_or_default());
+                return Ok(Some(Declaration::of_statement(&statement)?));
+            }
+            Err(error) => error,
+        };
+
+        // The server has one error code for all invalid statements, so only the list shows that the model is gone.
+        let listed = self.entities("SHOW MODELS;").await?;
+        let mut models = listed.iter().filter_map(|entity| entity["models"].as_array()).flatten();
+        if models.any(|model| model["name"] == name) { Err(error) } else { Ok(None) }
     }
 }
 

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use futures_util::{StreamExt, TryStreamExt, stream};
+use futures_util::{StreamExt, stream};
 use ottla_sql_state::views::{Relation, RelationKind};
 use serde_json::Value;
 
@@ -125,13 +125,25 @@ async fn list(cluster: &Arc<Cluster>) -> Result<(Vec<Declaration>, Vec<String>)>
     let names: Vec<String> = views.iter().map(|view| view.text("name")).collect();
     let requests: Vec<_> =
         views.into_iter().map(|view| of_view(Arc::clone(cluster), view, Arc::clone(&relations))).collect();
-    let described: Vec<Vec<Declaration>> =
-        stream::iter(requests).buffered(REQUESTS_AT_ONCE).try_collect().await?;
+    let mut results = stream::iter(requests).buffered(REQUESTS_AT_ONCE);
 
-    let hidden =
-        names.into_iter().zip(&described).filter(|(_, own)| own.is_empty()).map(|(name, _)| name).collect();
-    declarations.extend(described.into_iter().flatten());
+    let mut hidden = Vec::new();
+    for name in names {
+        let Some(result) = results.next().await else { break };
+        match unless_dropped(result)? {
+            Some(own) if own.is_empty() => hidden.push(name),
+            own => declarations.extend(own.into_iter().flatten()),
+        }
+    }
     Ok((declarations, hidden))
+}
+
+/// Another user may drop a view after it has been listed.
+fn unless_dropped<T>(described: Result<T>) -> Result<Option<T>> {
+    match described {
+        Err(error) if error.code == code::NO_TABLE => Ok(None),
+        described => described.map(Some),
+    }
 }
 
 /// The view and its indexes; nothing if its statement is hidden.
@@ -180,4 +192,18 @@ async fn of_view(
 
 fn team_of(listed: &ListedView) -> Option<String> {
     listed.0["team"].as_str().map(str::to_owned)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn dropped_view_is_absent_but_an_outage_is_an_error() {
+        let failed = |code| unless_dropped::<()>(Err(QueryError::new(code, "")));
+
+        assert!(matches!(failed(code::NO_TABLE), Ok(None)));
+        assert!(failed(code::CONNECTION).is_err());
+        assert!(failed(code::DENIED).is_err());
+    }
 }

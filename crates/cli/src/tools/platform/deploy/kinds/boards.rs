@@ -34,15 +34,23 @@ fn tile_keys() -> [(&'static str, &'static str, Value); 5] {
     ]
 }
 
-async fn ask(client: &ServiceClient, method: &str, path: &str, body: Option<&Value>) -> Result<Value, Stop> {
+/// The status and the body of the console's response.
+async fn request(
+    client: &ServiceClient,
+    method: &str,
+    path: &str,
+    body: Option<&Value>,
+) -> Result<(u16, Value), Stop> {
     let unreachable = |error| {
         Service::CONSOLE
             .mismatch(client, &error)
             .unwrap_or_else(|| format!("the console does not respond: {error}"))
     };
-    let (status, answer) = console_api::request(client, method, path, body, TIMEOUT)
-        .await
-        .map_err(|error| anyhow!(unreachable(error)))?;
+    let response = console_api::request(client, method, path, body, TIMEOUT).await;
+    Ok(response.map_err(|error| anyhow!(unreachable(error)))?)
+}
+
+fn accepted((status, answer): (u16, Value)) -> Result<Value, Stop> {
     if status != 200 {
         return Err(anyhow!(
             "the console refused the request: {}",
@@ -51,6 +59,18 @@ async fn ask(client: &ServiceClient, method: &str, path: &str, body: Option<&Val
         .into());
     }
     Ok(answer)
+}
+
+async fn ask(client: &ServiceClient, method: &str, path: &str, body: Option<&Value>) -> Result<Value, Stop> {
+    accepted(request(client, method, path, body).await?)
+}
+
+/// A listed board as the files have it; `None` if another user has deleted it since.
+async fn stored_entry(client: &ServiceClient, name: &str) -> Result<Option<Value>, Stop> {
+    match request(client, "GET", &path_of(name), None).await? {
+        (404, _) => Ok(None),
+        response => Ok(Some(to_entry(name, &accepted(response)?))),
+    }
 }
 
 fn path_of(name: &str) -> String {
@@ -121,7 +141,7 @@ pub(super) async fn export(export: &mut Export<'_>) -> Result<(), Stop> {
         if !export.selects(&name) {
             continue;
         }
-        let entry = to_entry(&name, &ask(&client, "GET", &path_of(&name), None).await?);
+        let Some(entry) = stored_entry(&client, &name).await? else { continue };
         let queries: Vec<&str> =
             entry["tiles"].as_array().into_iter().flatten().filter_map(|tile| tile["sql"].as_str()).collect();
         if queries.iter().any(|query| query.starts_with(HIDDEN)) {
@@ -153,7 +173,7 @@ pub(super) async fn plan(plan: &mut Plan<'_>) -> Result<(), Stop> {
         .map(Entry::name)
         .filter(|name| names.iter().any(|known| known == name))
     {
-        stored.insert(name, to_entry(name, &ask(&client, "GET", &path_of(name), None).await?));
+        stored.extend(stored_entry(&client, name).await?.map(|entry| (name, entry)));
     }
     for entry in plan.folder.entries(Section::Boards) {
         if plan.declare(&Key::new(KIND, entry.name()), &entry.place) {

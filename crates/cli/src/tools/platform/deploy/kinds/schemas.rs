@@ -74,6 +74,17 @@ impl Registry {
         Ok(self.find("GET", path, None).await?.and_then(|list| list.as_array().cloned()).unwrap_or_default())
     }
 
+    /// The versions of a subject, without those that another user deletes meanwhile.
+    async fn versions(&self, subject: &str) -> anyhow::Result<Vec<Value>> {
+        let path = format!("/subjects/{}/versions", encode(subject));
+
+        let mut versions = Vec::new();
+        for number in self.list(&path).await? {
+            versions.extend(self.find("GET", &format!("{path}/{number}"), None).await?);
+        }
+        Ok(versions)
+    }
+
     /// The subject's own settings, with the names that a request has.
     async fn settings(&self, subject: &str) -> anyhow::Result<Map<String, Value>> {
         let found =
@@ -194,31 +205,27 @@ pub(super) async fn export(export: &mut Export<'_>) -> Result<(), Stop> {
         export.notes.push(format!("the registry's global compatibility level, {level}, is not exported"));
     }
 
-    let mut numbers = BTreeMap::new();
+    let mut subjects = BTreeMap::new();
     for subject in registry.list("/subjects?subjectPrefix=:*:").await?.iter().filter_map(Value::as_str) {
         let topic = subject.strip_suffix("-value").or_else(|| subject.strip_suffix("-key"));
         if export.selects(subject)
             && !topic
                 .is_some_and(|topic| export.generated.contains(topic) || super::topics::is_internal(topic))
         {
-            numbers.insert(
-                subject.to_owned(),
-                registry.list(&format!("/subjects/{}/versions", encode(subject))).await?,
-            );
+            subjects.insert(subject.to_owned(), registry.versions(subject).await?);
         }
     }
+    subjects.retain(|_, own| !own.is_empty());
 
-    for (subject, own) in &numbers {
+    let numbers_of = |own: &[Value]| own.iter().map(|stored| stored["version"].clone()).collect();
+    let numbers: BTreeMap<String, Vec<Value>> =
+        subjects.iter().map(|(subject, own)| (subject.clone(), numbers_of(own))).collect();
+
+    for (subject, own) in &subjects {
         let mut versions = Vec::new();
-        for (index, number) in own.iter().enumerate() {
-            let stored = registry
-                .find("GET", &format!("/subjects/{}/versions/{number}", encode(subject)), None)
-                .await?;
-            let stored = stored.with_context(|| {
-                format!("version {number} of {subject} was deleted during the export; export again")
-            })?;
-            let mut version = export_version(export, subject, index, &stored, &numbers);
-            if let Some(previous) = index.checked_sub(1).map(|before| &own[before]) {
+        for (index, stored) in own.iter().enumerate() {
+            let mut version = export_version(export, subject, index, stored, &numbers);
+            if let Some(previous) = index.checked_sub(1).map(|before| &own[before]["version"]) {
                 let body: Value = stored
                     .as_object()
                     .into_iter()

@@ -16,7 +16,7 @@ use ottla_manifest::{Entry, Key, Section, suggestion};
 use ottla_mirror::origin::lineage;
 use ottla_residency::PLACEMENT;
 use ottla_service::INVENTORY_SUFFIX;
-use ottla_wire::Uuid;
+use ottla_wire::{ErrorCode, Uuid};
 use serde_json::{Value, json};
 
 use super::super::export::{Export, plain_value};
@@ -125,6 +125,11 @@ pub(super) async fn compacted(admin: &Admin, names: &[&str]) -> Result<BTreeSet<
     Ok(chosen.map(|(name, _)| name).collect())
 }
 
+/// Another user may delete a topic after it has been listed.
+const fn is_deleted(code: ErrorCode) -> bool {
+    matches!(code, ErrorCode::UnknownTopicOrPartition | ErrorCode::UnknownTopicId)
+}
+
 pub(super) async fn export(export: &mut Export<'_>) -> Result<(), Stop> {
     let admin = &export.cluster.admin;
     let listed = admin.list_topics().await?;
@@ -136,6 +141,9 @@ pub(super) async fn export(export: &mut Export<'_>) -> Result<(), Stop> {
     let usual_replicas = usual_replicas(export).await;
 
     for (name, stored) in describe(admin, &names).await? {
+        if stored.as_ref().is_err_and(|error| is_deleted(error.code())) {
+            continue;
+        }
         let stored = stored.map_err(|error| {
             anyhow!("cannot describe the topic {name}: {error}; use --prefix to export only the topics that you may describe")
         })?;
