@@ -19,7 +19,7 @@ from machines import run, tell
 from secured_cluster import Cluster
 
 BINARY = sys.argv[2]
-ROUNDS = 5 if sys.argv[3] == "full" else 1
+ROUNDS = 2 if sys.argv[3] == "full" else 1
 SETS_PER_ROUND = 10
 FIRST_SET = int(sys.argv[4]) * ROUNDS * SETS_PER_ROUND
 SEED = int(sys.argv[5])

@@ -26,11 +26,12 @@ pub(in crate::scenarios) const RANDOM_SETS: Scenario = Scenario {
     name: "deployments",
     about: "100 random sets of objects are exported, applied to three secured nodes with kills, applied again and pruned",
     is_of_our_tools: true,
-    // The story has 50 sets, since all would exceed its time limit.
+    // The story has 20 sets, so that a slice of one story fits into a shard.
     run: |bed, report| {
         let arguments =
             |part: u64| [part, bed.seed.unwrap_or(1)].map(|number| number.to_string().into()).to_vec();
-        (0..bed.pick(2, 1)).try_for_each(|part| tell(bed, report, "deployments", || Ok(arguments(part))))
+        let mut parts = (0..bed.pick(5, 1)).filter(|_| bed.is_next_in_slice());
+        parts.try_for_each(|part| tell(bed, report, "deployments", || Ok(arguments(part))))
     },
 };
 
