@@ -8,9 +8,11 @@ from collections.abc import Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
 from pathlib import Path
 
+from confluent_kafka import Producer
+
 from checking import until
 from machines import run, tell
-from secured_cluster import MODULES, Cluster, basic, https
+from secured_cluster import MODULES, Cluster, basic, client_settings, https
 
 BINARY = sys.argv[2]
 WEBHOOK_SECRET = "whsec_" + base64.b64encode(b"the first secret of this webhook").decode()
@@ -103,6 +105,30 @@ CREATE MATERIALIZED VIEW busy AS SELECT page FROM pages WHERE total > 1;
     ottla("sql --execute", f"RESUME `{query_id}`;")
     until(lambda: run(BINARY, "diff", "visits", status=None).returncode == 0, "the rollback", 60)
     assert "a" in ottla("query --format csv", "SELECT page FROM busy").split()
+
+
+def check_open_transaction(cluster: Cluster) -> Iterator[str]:
+    script = "CREATE SOURCE taps (page text);\nCREATE MATERIALIZED VIEW tap_count AS SELECT count(*) + {} AS total FROM taps;\n"
+
+    yield "the replacement of a view aborts the transaction that its former query has left open"
+    write("taps", "views.sql", script.format(0))
+    ottla("apply taps")
+    query_id = ottla("query --format csv", "SELECT query_id FROM pg_stat_views WHERE name = 'tap_count'").split()[1]
+    ottla("topics --create --topic held")
+
+    # This producer stands for a server that has died. The idle view does not notice it.
+    transactional_id = f"_confluent-ksql-default_query_{query_id}-epochs-0"
+    settings = {"transactional.id": transactional_id, "transaction.timeout.ms": "600000"}
+    producer = Producer(client_settings("SCRAM-SHA-512", "admin", cluster.password) | settings)
+    producer.init_transactions(60)
+    producer.begin_transaction()
+    producer.produce("held", "uncommitted")
+    assert producer.flush(60) == 0
+    expect(ottla("transactions describe --transactional-id", transactional_id), "Ongoing")
+
+    write("taps", "views.sql", script.format(1))
+    ottla("apply taps")
+    until(lambda: "Ongoing" not in ottla("transactions describe --transactional-id", transactional_id), "the abort", 30)
 
 
 def check_expired_records() -> Iterator[str]:
@@ -274,6 +300,7 @@ def story(work: Path) -> Iterator[str]:
 
     yield from check_views()
     yield from check_unfinished_replacement()
+    yield from check_open_transaction(cluster)
     yield from check_expired_records()
     yield from check_recreated_view()
     yield from check_shared_objects()

@@ -385,6 +385,7 @@ impl Engine {
         };
         runners.stop();
         self.peers.forget(&group);
+        let transactional_ids = runners.job().0.transactional_ids.clone();
         let members = self.members();
         let admin = self.admin.clone();
         let directory = Arc::clone(&self.directory);
@@ -400,6 +401,7 @@ impl Engine {
             if let Ok(Err(error)) = deleted.await {
                 tracing::warn!(%error, group, "cannot delete the state of a terminated query");
             }
+            crate::tasks::abort_open_transactions(&admin, &transactional_ids).await;
             crate::tasks::leave_group(&admin, &group, &members).await;
             // It stays while it has the members of other servers.
             let _ = admin.delete_groups(&[group.as_str().into()]).await;

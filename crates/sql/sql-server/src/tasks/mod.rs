@@ -4,6 +4,7 @@
 mod budget;
 mod commit_timer;
 mod journal;
+mod open_transactions;
 mod pace;
 mod partitions;
 mod positions;
@@ -52,6 +53,7 @@ mod view_job;
 mod watermarks;
 
 pub(crate) use self::budget::Budget;
+pub(crate) use self::open_transactions::abort_open_transactions;
 pub(crate) use self::pace::Pace;
 pub(crate) use self::partitions::repartition_sizes;
 pub(crate) use self::pull::{PullError, Pulled, pull};
