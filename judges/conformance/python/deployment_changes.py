@@ -232,9 +232,9 @@ def check_concurrent_deletions() -> Iterator[str]:
     names = [f"passing{number}" for number in range(40)]
     tile = {"title": "one", "sql": "SELECT 1"}
     model = "CREATE MODEL {} WITH (provider = 'openai', model = 'm', url = 'http://127.0.0.1:9/v1');\n"
-    view = "CREATE MATERIALIZED VIEW {} AS SELECT count(*) AS total FROM counted;\n"
+    view = "CREATE MATERIALIZED VIEW {} AS SELECT count(*) AS total FROM arrivals;\n"
     files = {
-        "views": ("a.sql", "CREATE SOURCE counted (amount bigint);\n" + "".join(map(view.format, names))),
+        "views": ("a.sql", "CREATE SOURCE arrivals (amount bigint);\n" + "".join(map(view.format, names))),
         "models": ("a.sql", "".join(map(model.format, names))),
         "topics": ("a.yaml", json.dumps({"topics": [{"name": name} for name in names]})),
         "schemas": ("a.yaml", json.dumps({"schemas": [{"subject": name, "file": "a.avsc"} for name in names]})),
