@@ -86,7 +86,7 @@ def static_voters(network, work):
     five.refuses("fixed by controller.quorum.voters", address, "--controller")
     five.refuses("connection refused", "one.example:9", "--timeout", "300ms")
     (five.data / "orders-0").mkdir(parents=True)
-    five.refuses("holds orders-0", address)
+    five.refuses("contains orders-0", address)
     (five.data / "meta.properties").write_text("version=1\nnode.id=1\ncluster.id=other\n")
     five.refuses("another cluster, other", address)
 
