@@ -114,7 +114,7 @@ impl OidcConfig {
         code: &str,
     ) -> Result<Grant, String> {
         if state != derived(secret, "state") {
-            return Err("this browser has not started this sign-in".to_owned());
+            return Err("the sign-in was started in another browser or has expired; sign in again".to_owned());
         }
         let fields = [
             ("grant_type", "authorization_code"),

@@ -39,7 +39,7 @@ section! {
         /// Timeout in milliseconds for connecting to an LDAP server and for each LDAP request.
         ldap_timeout_ms: i64 = Key::long("ottla.ldap.timeout.ms", 5000).at_least(100).internal(),
         /// Names of cluster users and super users that may also log in through LDAP, Kerberos or tokens. `*` allows this for all users except super
-        /// users.
+        /// users, inter-broker users, the users of incoming webhooks and `ANONYMOUS`.
         identity_shared_users: Vec<String> = Key::list("ottla.identity.shared.users", "").internal(),
         /// User names that are reserved for the cluster's own users although they have no password in the cluster, such as the names in client
         /// certificates.

@@ -33,7 +33,7 @@ pub(super) async fn create(arguments: &Arguments, name: &str, console: &mut Cons
     let before = topic.read().await?;
     if before.webhooks.contains_key(name) && !arguments.has(&REPLACE) {
         return Err(Stop::Message(format!(
-            "There is a webhook {name} already. Use --replace to change its settings, or ottla webhook secret {name} to \
+            "The webhook {name} already exists. Use --replace to change its settings, or ottla webhook secret {name} to \
              change its secret."
         )));
     }

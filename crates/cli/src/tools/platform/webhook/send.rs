@@ -60,7 +60,7 @@ pub(super) async fn send(arguments: &Arguments, name: &str, console: &mut Consol
     let before = worker.webhooks().await?.into_iter().find(|webhook| webhook.name == name);
     if before.is_some() && !arguments.has(&REPLACE) {
         return Err(Stop::Message(format!(
-            "There is a webhook {name} already. Use --replace to change its settings, or ottla webhook secret {name} to \
+            "The webhook {name} already exists. Use --replace to change its settings, or ottla webhook secret {name} to \
              change its secret."
         )));
     }

@@ -232,7 +232,10 @@ impl Column {
             (ColumnWriter::FixedLenByteArrayColumnWriter(writer), Values::Bytes { data, ends }) => {
                 writer.write_batch(&pieces(data, &ends), definitions, repetitions)
             }
-            _ => Err(ParquetError::General("a column's type does not match its schema".to_owned())),
+            _ => Err(ParquetError::General(
+                "internal error: the values of a column do not have the type of its Parquet schema"
+                    .to_owned(),
+            )),
         };
         written.map(|_| ())
     }
