@@ -12,7 +12,8 @@ use crate::Options;
 use crate::events::{self, Event, nodes};
 
 /// The seeds of `--quick`.
-const QUICK: [&str; 2] = ["add-partitions:payments,restore-topic:orders,forget:where", "lose-site:quiet"];
+const QUICK: [&str; 2] =
+    ["add-partitions:payments,restore-topic:orders,forget:where", "mirror:plain,forget:text,lose-site:quiet"];
 
 /// An event in one of its forms.
 #[derive(Debug, Clone, Copy)]

@@ -142,6 +142,14 @@ impl Node {
         self.partitions.topics().by_name(name).is_some_and(|topic| topic.state.settings().mirror.is_none())
     }
 
+    /// Whether a mirror copies a topic from another cluster, according to the metadata of this node.
+    pub fn mirrors_topic(&self, name: &str) -> bool {
+        let topics = self.partitions.topics();
+        topics.by_name(name).is_some_and(|topic| {
+            topic.state.settings().mirror.as_ref().is_some_and(|mirror| !mirror.is_restore)
+        })
+    }
+
     /// Whether a log directory or the metadata log refuses writes for lack of space.
     pub fn has_full_disk(&self) -> bool {
         self.monitor.broker().is_some_and(|broker| broker.has_full_disk())

@@ -30,6 +30,8 @@ pub struct MirrorSettings {
     pub(crate) phase: Phase,
     /// The accepted cuts, by partition.
     pub(crate) cuts: BTreeMap<i32, Cut>,
+    /// Whether the records come from a backup.
+    pub is_restore: bool,
     /// The message for producers.
     pub(crate) refusal: String,
 }

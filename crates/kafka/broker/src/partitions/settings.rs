@@ -75,6 +75,7 @@ impl TopicSettings {
         let mirror = MirrorSettings {
             phase: mirrored.phase,
             cuts: link.cuts(topic),
+            is_restore: link.is_restore(),
             refusal: format!("{refusal:.1000}"),
         };
         Self { log: Arc::new(log), mirror: Some(mirror), ..settings }

@@ -87,6 +87,7 @@ pub(super) struct Engine {
     pub(super) budget: Arc<Budget>,
     pub(super) models: Arc<Models>,
     pub(super) upstream: Arc<Upstream>,
+    pub(super) promotion: Arc<crate::tasks::Promotion>,
     pub(super) peers: Peers,
     pub(super) holds: Holds,
     pub(super) views: Views,
@@ -123,6 +124,7 @@ impl Engine {
         let store = ModelStore::new(&config.state_dir, config.memory);
         Ok(Self {
             upstream: Arc::new(Upstream::new(admin.clone())),
+            promotion: Arc::default(),
             peers: Peers::default(),
             holds: Holds::default(),
             views: Views::new(

@@ -76,8 +76,11 @@ pub(super) fn samples(engine: &Engine) -> Vec<Sample> {
 
 fn of_query(query: &PersistentQuery, health: &Health) -> [Sample; 3] {
     let id = || ("query", query.id.clone());
+    // A standby cluster must not raise the alert for failed queries.
+    let status =
+        if health.is_mirrored() { "mirrored".to_owned() } else { state(query, health).to_lowercase() };
     [
-        ("ottla_sql_query_status", vec![id(), ("status", state(query, health).to_lowercase())], 1.0),
+        ("ottla_sql_query_status", vec![id(), ("status", status)], 1.0),
         ("ottla_sql_query_records_total", vec![id()], health.records as f64),
         ("ottla_sql_query_skipped_records_total", vec![id()], health.problems as f64),
     ]
@@ -99,5 +102,15 @@ mod tests {
         let samples = of_query(&crate::rights::tests::shop().queries["CTAS_SUMS_3"], &status.health());
         assert_eq!(samples[0].1, [("query", "CTAS_SUMS_3".to_owned()), ("status", "error".to_owned())]);
         assert_eq!(samples.map(|sample| sample.2), [1.0, 7.0, 1.0]);
+    }
+
+    #[test]
+    fn query_of_a_mirror_has_not_failed() {
+        let status = Status::default();
+        status.set_error(0, "the query runs only after the promotion of the mirror old".to_owned());
+
+        let samples = of_query(&crate::rights::tests::shop().queries["CTAS_SUMS_3"], &status.health());
+
+        assert_eq!(samples[0].1[1], ("status", "mirrored".to_owned()));
     }
 }

@@ -548,6 +548,7 @@ fn job(
         positions,
         result_topics,
         command_topic: config.command_topic(),
+        promotion: Arc::clone(&engine.promotion),
         statements_have_run: engine.commands.readiness(),
         service_login: engine.cluster().own().clone(),
         processing_log: config.processing_log(),

@@ -8,6 +8,7 @@ mod open_transactions;
 mod pace;
 mod partitions;
 mod positions;
+mod promotion;
 mod pull;
 #[cfg(test)]
 mod pull_tests;
@@ -56,6 +57,7 @@ pub(crate) use self::budget::Budget;
 pub(crate) use self::open_transactions::abort_open_transactions;
 pub(crate) use self::pace::Pace;
 pub(crate) use self::partitions::repartition_sizes;
+pub(crate) use self::promotion::Promotion;
 pub(crate) use self::pull::{PullError, Pulled, pull};
 pub(crate) use self::push::{Push, PushItem};
 pub(crate) use self::query_topics::{COMPACTION_LAG, PARTITIONED_LIKE, create_positions_topic};

@@ -19,6 +19,7 @@ use ottla_wire::api::metadata::{
 };
 use ottla_wire::{ErrorCode, Versions};
 
+use super::promotion::AFTER_PROMOTION;
 use super::runner::{Job, RunError};
 use super::time_limits::TimeLimits;
 
@@ -253,8 +254,6 @@ async fn check_writable(job: &Job, admin: &Admin) -> Result<(), RunError> {
     let MirroredTopic { name, mirror } = &topic;
     Err(RunError::Waiting(match topic.is_restored() {
         true => format!("the query waits until the restore of the topic {name} has ended"),
-        false => format!(
-            "the query runs only after the promotion of the mirror {mirror}, which copies the topic {name}"
-        ),
+        false => format!("{AFTER_PROMOTION} {mirror}, which copies the topic {name}"),
     }))
 }

@@ -6,11 +6,13 @@ use std::time::{Duration, Instant};
 use ottla_client::Admin;
 use ottla_client::consumer::ConsumerError;
 use ottla_io::Backoff;
+use ottla_service::mirrored_topics;
 use ottla_wire::ErrorCode;
 use tokio::sync::watch;
 
 use super::budget::Share;
 use super::partitions::Claim;
+use super::promotion::AFTER_PROMOTION;
 use super::runner::{CLOSE_TIMEOUT, Job, Member, Order, RunError, leave_group, member_name};
 
 /// The pause after a failure. It is the shortest again after an attempt that has outlasted the longest.
@@ -121,6 +123,13 @@ impl<'a> Restarts<'a> {
         match error {
             RunError::Model(unanswered) => job.models.until_open(unanswered).await,
             RunError::Forbidden(_) => until_allowed(job).await,
+            RunError::Waiting(cause) if cause.starts_with(AFTER_PROMOTION) => {
+                let is_mirrored = || async {
+                    let topics = mirrored_topics(&self.admin).await.unwrap_or_default();
+                    topics.iter().any(|topic| topic.name == job.command_topic)
+                };
+                job.promotion.wait(is_mirrored).await;
+            }
             RunError::Waiting(_) => tokio::time::sleep(TOPIC_CHECK_INTERVAL).await,
             RunError::Changed => {
                 leave_group(&self.admin, &job.group, &[member_name(&job.process, self.member.number)]).await;

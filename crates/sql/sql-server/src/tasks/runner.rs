@@ -99,6 +99,7 @@ pub(crate) struct Job {
     /// The topics of the result and of its dead letters, as the statement would create them.
     pub(crate) result_topics: Vec<NewTopic>,
     pub(crate) command_topic: String,
+    pub(crate) promotion: Arc<super::Promotion>,
     /// Whether the server has run the statements that the command topic had at its start.
     pub(crate) statements_have_run: watch::Receiver<bool>,
     /// Has the rights of the service, since the owner need not be allowed to read the result or the configuration of a source.

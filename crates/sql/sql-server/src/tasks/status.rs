@@ -36,6 +36,11 @@ impl Health {
     pub(crate) fn error(&self) -> Option<&str> {
         self.errors.values().next().map(String::as_str)
     }
+
+    /// Whether the query waits for the promotion of a mirror.
+    pub(crate) fn is_mirrored(&self) -> bool {
+        self.error().is_some_and(|error| error.starts_with(super::promotion::AFTER_PROMOTION))
+    }
 }
 
 /// The health of a query, shared between its runners and requests.

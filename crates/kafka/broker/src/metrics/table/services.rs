@@ -12,7 +12,7 @@ family! { "Services":
     SUBJECTS = Metric::gauge("ottla_registry_subjects", Unit::Number, "Subjects in the schema registry");
     SCHEMAS = Metric::gauge("ottla_registry_schemas", Unit::Number, "Schemas in the schema registry");
     IS_LEADER = Metric::gauge("ottla_registry_leader", Unit::Number, "1 if this node's schema registry is the leader, which writes the cluster's schemas");
-    QUERY_STATUS = Metric::gauge("ottla_sql_query_status", Unit::Number, "Always 1, with the state of a persistent query on this node in the status label. A materialized view also has the status `degraded` if its contents differ from the result of its query, or if it reads from such a view")
+    QUERY_STATUS = Metric::gauge("ottla_sql_query_status", Unit::Number, "Always 1, with the state of a persistent query on this node in the status label. The status is `mirrored` while the query waits for the promotion of a mirror. A materialized view also has the status `degraded` if its contents differ from the result of its query, or if it reads from such a view")
     .by(&["query", "status"])
     .alert(Alert {
         name: "OttlaQueryHasFailed",

@@ -148,6 +148,8 @@ enum Need {
     Nothing,
     /// This topic exists, in which it has stored work.
     Topic(String),
+    /// The same, or a mirror copies the topic.
+    TopicOrMirror(String),
     /// Clients send records.
     Records,
 }
@@ -224,7 +226,7 @@ impl Site<'_> {
         let url = format!("{}://{}", context.scheme(), reachable(address));
         let (peer, metrics) = (Peer { url, tls: context.peer_tls.clone(), cluster }, context.metrics.clone());
         let (server, need) = (service.open)(self, listener, context)?;
-        if let ("sql", Need::Topic(topic)) = (name, &need) {
+        if let ("sql", Need::TopicOrMirror(topic)) = (name, &need) {
             self.sql.get_or_init(|| SqlPeer { peer: peer.clone(), command_topic: topic.clone() });
         }
         self.peers.push((name, peer, port.settings));
@@ -384,8 +386,11 @@ impl Need {
             let pause = match self {
                 Self::Nothing => return pending().await,
                 Self::Topic(name) if !node.has_topic(name) => TOPIC_CHECK_INTERVAL,
+                Self::TopicOrMirror(name) if !node.has_topic(name) && !node.mirrors_topic(name) => {
+                    TOPIC_CHECK_INTERVAL
+                }
                 Self::Records if !has_records() => TRAFFIC_CHECK_INTERVAL,
-                Self::Topic(_) | Self::Records => return,
+                Self::Topic(_) | Self::TopicOrMirror(_) | Self::Records => return,
             };
             tokio::time::sleep(pause).await;
         }

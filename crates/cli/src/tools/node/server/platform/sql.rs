@@ -34,7 +34,8 @@ pub(super) fn open(
     if site.config.keeps(Legacy::StreamTypes) {
         sql.properties.insert(Legacy::KEY.to_owned(), Legacy::StreamTypes.name().to_owned());
     }
-    let need = Need::Topic(sql.command_topic());
+    // On a mirror, the server deletes the state of queries that have ended at the source. That state may have an erased person.
+    let need = Need::TopicOrMirror(sql.command_topic());
     // Without ACLs, only its address keeps other machines away from Connect.
     let would_expose_connect = site.local_peers.contains(&"connect")
         && !listener.address().ip().is_loopback()
