@@ -8,6 +8,7 @@ use std::thread;
 use serde_json::{Value, json};
 
 use crate::node::{Ended, Node};
+use crate::views::query;
 
 const ANN: &str = "ann@example.com";
 
@@ -94,6 +95,56 @@ fn order_of_the_cluster_applies_to_the_restore_of_an_earlier_run() {
     forget(&node, "people");
     node.run("restore backup --topics people --rename people=before --yes");
     assert_eq!(node.consume("before"), "a=joe\nc=kim\n");
+}
+
+/// A node whose view `mails` has Ann and Joe in its state.
+fn node_with_view() -> Node {
+    let node = Node::start(&[]);
+    node.run("topics --create --topic people");
+    node.produce("people", &format!("a={}\nb={}\n", json!({ "mail": ANN }), json!({ "mail": "joe" })));
+    query(&node, "create materialized view mails as select mail, count(*) as n from people group by 1");
+    node
+}
+
+fn mails(node: &Node) -> String {
+    query(node, "refresh materialized view mails");
+    query(node, "select string_agg(mail || '=' || n, ' ' order by mail) from mails")
+}
+
+/// The command that restores a run from before Ann's erasure.
+fn earlier_run(node: &Node) -> String {
+    node.run("backup backup");
+    forget(node, "people");
+    node.run("backup backup");
+    format!("restore {} --run 1 --yes", node.directory().join("backup").display())
+}
+
+#[test]
+fn restore_from_before_an_erasure_rebuilds_the_views() {
+    let old = node_with_view();
+    let new = Node::start(&[]);
+
+    new.run(&earlier_run(&old));
+
+    let rows = mails(&new);
+    assert!(rows.contains("joe=1") && !rows.contains(ANN), "{rows}");
+    new.produce("people", &format!("c={}\n", json!({ "mail": "kim" })));
+    assert!(mails(&new).contains("joe=1 kim=1"));
+}
+
+#[test]
+fn second_erasure_reaches_the_view_that_the_first_has_missed() {
+    let node = node_with_view();
+    let (registry, connect) = (node.address("Registry"), node.address("Connect"));
+    forget_with(&node, "people", [registry, registry, connect]);
+    assert!(mails(&node).contains(ANN));
+
+    forget(&node, "people");
+
+    let rows = mails(&node);
+    assert!(rows.contains("joe=1") && !rows.contains(ANN), "{rows}");
+    let third = node.ask(&format!("forget --topics people --text {ANN} --yes"), "").succeeded();
+    assert!(!third.contains("The order"), "{third}");
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use crate::node::Node;
 
-fn query(node: &Node, text: &str) -> String {
+pub(crate) fn query(node: &Node, text: &str) -> String {
     let servers = ["--bootstrap-server", node.address("Clients"), "--sql-server", node.address("SQL")];
     node.call(&[&["query", text][..], &servers].concat(), "").succeeded()
 }

@@ -12,7 +12,10 @@ use ottla_mirror::origin::{id_of_copy, lineage};
 use ottla_record::Offset;
 use ottla_wire::{KafkaString, Uuid};
 
-use super::{Plan, PlannedTopic, Span};
+use super::{Plan, PlannedTopic, Span, has_definitions};
+
+/// How the names of the SQL server's own topics begin.
+const SQL_PREFIX: &str = "_confluent-ksql-";
 
 /// The records of an order in a restored partition.
 struct Part<'a> {
@@ -41,8 +44,7 @@ fn second_half(id: Uuid) -> u64 {
 
 /// The id of the SQL query that has this changelog, such as `CTAS_SUMS_3`.
 fn query_of(topic: &str) -> Option<&str> {
-    let (_, rest) =
-        topic.strip_prefix("_confluent-ksql-")?.strip_suffix("-changelog")?.split_once("query_")?;
+    let (_, rest) = topic.strip_prefix(SQL_PREFIX)?.strip_suffix("-changelog")?.split_once("query_")?;
     // The names of the table and of the store may have dashes, too.
     let mut starts = rest.match_indices('-').map(|(end, _)| &rest[..end]);
     Some(starts.find(|id| id.ends_with(|last: char| last.is_ascii_digit())).unwrap_or(rest))
@@ -127,6 +129,20 @@ impl Plan {
                 Vec::from_iter(queries).join(", ")
             )
         })
+    }
+
+    /// The topics that materialized views may read, if the plan restores such views to a moment before an erasure.
+    pub fn sources_of_outdated_views(&self) -> Option<Vec<String>> {
+        let names = || {
+            self.topics.iter().filter(|topic| topic.name == topic.new_name).map(|topic| topic.name.as_str())
+        };
+        let has_views = names().any(|name| name.starts_with(SQL_PREFIX) && name.contains("query_MV_"))
+            && names().any(|name| name.starts_with(SQL_PREFIX) && has_definitions(name));
+        let is_outdated =
+            self.parts().iter().any(|(order, parts)| order.time.0 > self.time_ms && !parts.is_empty());
+
+        let sources = names().filter(|name| !is_internal(name) && !name.starts_with(SQL_PREFIX));
+        (has_views && is_outdated).then(|| sources.map(str::to_owned).collect())
     }
 
     /// The orders that the new cluster must get, for its receipts and for later copies. `ids` are those of the restored topics, and

@@ -454,6 +454,31 @@ async fn later_order_for_a_changelog_names_its_query() {
 }
 
 #[tokio::test]
+async fn later_order_outdates_only_views_that_are_restored_with_their_definitions() {
+    let recorder = three_records().await;
+    let changelog = "_confluent-ksql-default_query_MV_sums_0123abcd-changelog";
+    let commands = "_confluent-ksql-default__command_topic";
+
+    for (others, time, expected) in [
+        (&[changelog, commands][..], 15, Some(vec!["a".to_owned()])),
+        (&[changelog, commands], 5, None),
+        (&[changelog], 15, None),
+        (&[commands], 15, None),
+    ] {
+        let mut plan = plan_of_run(&recorder, 1, "a").await;
+        for &name in others {
+            let mut topic = plan.topics[0].clone();
+            (topic.name, topic.new_name, topic.id) = (name.into(), name.into(), Uuid::from_halves(7, 7));
+            plan.topics.push(topic);
+        }
+
+        plan.add_orders(vec![Order { time: Timestamp(time), ..order_in(FIRST_ID, &[(1, 2)]) }]);
+
+        assert_eq!(plan.sources_of_outdated_views(), expected, "{others:?} {time}");
+    }
+}
+
+#[tokio::test]
 async fn later_order_for_another_topic_gets_a_warning() {
     let mut plan = plan_of_run(&three_records().await, 1, "a").await;
     let other = order_in(Uuid::from_halves(3, 1), &[(0, 2)]);

@@ -3,6 +3,7 @@
 mod copies;
 mod quarantines;
 mod readers;
+pub(super) mod restored_views;
 mod search;
 mod services;
 mod status;

@@ -198,6 +198,10 @@ async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Sto
         other => other?,
     };
     notes.iter().try_for_each(|note| writeln!(console.out(), "Note: {note}"))?;
+    if let Some(topics) = plan.sources_of_outdated_views() {
+        Box::pin(super::forget::restored_views::rebuild(arguments, &target.mirror.admin, &topics, console))
+            .await?;
+    }
     describe_ends(&plan, moment, console)?;
     let (topics, bytes, seconds) =
         (count(plan.topics.len(), "topic"), size(sender.bytes), began.elapsed().as_secs_f64());

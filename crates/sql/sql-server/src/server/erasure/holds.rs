@@ -157,6 +157,10 @@ impl Holds {
         self.erasures.lock().iter().rfind(|erasure| erasure.id == id).cloned()
     }
 
+    pub(super) fn all(&self) -> Vec<Erasure> {
+        self.erasures.lock().iter().cloned().collect()
+    }
+
     /// Whether this server has read an erasure's hold, and all earlier holds have ended.
     pub(super) fn has_turn(&self, id: Uuid, now: i64) -> bool {
         self.erasures.lock().iter().find(|erasure| erasure.is_held(now)).is_some_and(|first| first.id == id)

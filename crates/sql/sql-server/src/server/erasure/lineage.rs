@@ -48,6 +48,11 @@ pub(super) struct Lineage {
     pub(super) notes: Vec<String>,
 }
 
+/// The name of the view that has a build with this id.
+pub(super) fn view_of(id: &str) -> Option<&str> {
+    id.strip_prefix(QUERY_PREFIX)?.rsplit_once('_').map(|(name, _)| name)
+}
+
 impl Lineage {
     pub(super) fn of(engine: &Engine, rights: &Rights, request: &Request) -> Self {
         let (running, catalogue) = (engine.running.lock(), engine.catalogue.lock());
@@ -140,9 +145,8 @@ impl Lineage {
 
     /// Whether it concerns the query with this id. A view has had another id for each build.
     pub(super) fn has_query(&self, id: &str) -> bool {
-        let view = id.strip_prefix(QUERY_PREFIX).and_then(|id| id.rsplit_once('_')).map(|(name, _)| name);
         self.queries.iter().any(|query| query.id == id)
-            || self.views.iter().any(|own| Some(own.name()) == view)
+            || self.views.iter().any(|own| Some(own.name()) == view_of(id))
     }
 
     /// Names the results of terminated queries, which have no plan to follow. `ended` has the topic of each, and those that it was made from.

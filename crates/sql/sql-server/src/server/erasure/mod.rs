@@ -7,13 +7,14 @@
 //! 3. [`scan`] searches their topics. A row that sums up other people, too, is written again without the searched value.
 //! 4. An order erases the found records, and the server waits for the live replicas.
 //! 5. It rebuilds the materialized [`views`], if necessary by [`inheritance`].
-//! 6. It ends the hold, and the queries read their changelogs anew.
+//! 6. It ends the hold, and the queries read their changelogs again.
 //!
 //! The searched value stays in the memory of that server.
 
 mod holds;
 mod inheritance;
 mod lineage;
+mod missed;
 mod scan;
 mod views;
 
@@ -112,8 +113,9 @@ pub(super) async fn preview(engine: &Engine, rights: &Rights, body: &Value) -> R
     let findings = Findings::of(engine, &lineage, &request).await?;
     let is_shown = |topic: &str| !request.topics.contains(topic) || lineage.claimed.contains(topic);
     // No search finds these: records below a start offset, and local state after an erasure that has failed.
-    let has_remains =
-        findings.topics.iter().any(|found| !found.offsets.is_empty()) || engine.holds.has_unfinished();
+    let has_remains = findings.topics.iter().any(|found| !found.offsets.is_empty())
+        || engine.holds.has_unfinished()
+        || missed::has_missed_order(engine, &lineage, &request.topics).await?;
     let topics = findings.topics.iter().filter(|found| found.records() > 0 && is_shown(&found.topic.name));
     let topics = topics.map(|found| json!({ "topic": &*found.topic.name, "records": found.records(), "keptRows": found.copies.len() }));
     let views = Box::pin(views::Plan::of(engine, &lineage, Subject::new(&request, rights))).await;
