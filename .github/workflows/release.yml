@@ -60,7 +60,7 @@ jobs:
           - { architecture: x86_64, platform: amd64, runner: ubuntu-24.04 }
           - { architecture: aarch64, platform: arm64, runner: ubuntu-24.04-arm }
     runs-on: ${{ matrix.runner }}
-    container: rust:1.95-bookworm
+    container: rust:1.100-bookworm
     timeout-minutes: 30
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1

@@ -4,14 +4,14 @@ use std::time::Duration;
 
 use jiff::civil::{DateTime, Time};
 use jiff::tz::TimeZone;
-use jiff::{SignedDuration, Span, Timestamp, Zoned};
+use jiff::{SignedDuration, Span, Timestamp, ZonedDateTime};
 
 /// Valid times, for error messages.
 pub const EXAMPLES: &str = "30m, 2h, 7d, 2026-11-21, \"2026-11-21 10:00\" or today";
 
 /// Parses a [date or age](parse_date_or_age), `now`, `today` or `yesterday`; the last two mean midnight.
-pub fn parse_time(text: &str, now: &Zoned) -> Option<Timestamp> {
-    let midnight = |day: &Zoned| Some(day.start_of_day().ok()?.timestamp());
+pub fn parse_time(text: &str, now: &ZonedDateTime) -> Option<Timestamp> {
+    let midnight = |day: &ZonedDateTime| Some(day.start_of_day().ok()?.timestamp());
     match text.trim().to_ascii_lowercase().as_str() {
         "now" => Some(now.timestamp()),
         "today" => midnight(now),
@@ -22,7 +22,7 @@ pub fn parse_time(text: &str, now: &Zoned) -> Option<Timestamp> {
 
 /// Parses a date, a date with a time, a time of today, or an age. The time zone is that of `now` unless the text ends
 /// in `Z` or an offset such as `+02:00`.
-pub fn parse_date_or_age(text: &str, now: &Zoned) -> Option<Timestamp> {
+pub fn parse_date_or_age(text: &str, now: &ZonedDateTime) -> Option<Timestamp> {
     let text = text.trim();
     if let Some(age) = parse_age(text) {
         return Some(now.checked_sub(age).ok()?.timestamp());
@@ -41,7 +41,7 @@ pub fn parse_date_or_age(text: &str, now: &Zoned) -> Option<Timestamp> {
         }
         Err(_) => return None,
     };
-    Some(local.to_zoned(zone).ok()?.timestamp())
+    Some(local.to_zoned_datetime(zone).ok()?.timestamp())
 }
 
 /// Whether a text is a time without a time zone.
@@ -52,9 +52,9 @@ pub fn has_open_zone(text: &str) -> bool {
 }
 
 /// A time in UTC and in the zone of `now`, the zone `first` first.
-pub fn in_both_zones(time: Timestamp, first: &TimeZone, now: &Zoned) -> String {
+pub fn in_both_zones(time: Timestamp, first: &TimeZone, now: &ZonedDateTime) -> String {
     let shown = |zone: &TimeZone| {
-        let time = time.to_zoned(zone.clone());
+        let time = time.to_zoned_datetime(zone.clone());
         match time.offset().seconds() == 0 {
             true => time.strftime("%Y-%m-%d %H:%M:%S UTC").to_string(),
             false => time.strftime("%Y-%m-%d %H:%M:%S %:z").to_string(),
@@ -70,7 +70,7 @@ pub fn in_both_zones(time: Timestamp, first: &TimeZone, now: &Zoned) -> String {
 }
 
 /// A hint about an option that takes a UTC time: its text names no time zone, or the time lies in the future.
-pub fn utc_remark(option: &str, text: &str, time_ms: i64, now: &Zoned) -> Option<String> {
+pub fn utc_remark(option: &str, text: &str, time_ms: i64, now: &ZonedDateTime) -> Option<String> {
     let time = Timestamp::from_millisecond(time_ms).ok()?;
     let is_open = has_open_zone(text);
     let zone =
@@ -95,7 +95,7 @@ mod tests {
 
     /// Parses at 2026-11-25 10:43, in a zone two hours ahead of UTC.
     fn shown(text: &str) -> String {
-        let now: Zoned = "2026-11-25T10:43:00+02:00[+02:00]".parse().unwrap();
+        let now: ZonedDateTime = "2026-11-25T10:43:00+02:00[+02:00]".parse().unwrap();
         parse_time(text, &now).map_or_else(|| "none".to_owned(), |time| time.to_string())
     }
 
@@ -132,7 +132,7 @@ mod tests {
 
     #[test]
     fn times_in_both_zones() {
-        let now: Zoned = "2026-11-25T10:43:00+02:00[+02:00]".parse().unwrap();
+        let now: ZonedDateTime = "2026-11-25T10:43:00+02:00[+02:00]".parse().unwrap();
         let both = |text: &str, first: &TimeZone| in_both_zones(text.parse().unwrap(), first, &now);
         let local = now.time_zone();
         assert_eq!(

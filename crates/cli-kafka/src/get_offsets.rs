@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use jiff::Zoned;
+use jiff::ZonedDateTime;
 use jiff::tz::TimeZone;
 use ottla_cli_frame::java::exception_text;
 use ottla_cli_frame::times::{parse_date_or_age, utc_remark};
@@ -88,7 +88,7 @@ async fn print(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), S
     let spec = offset_spec(time)?;
     if let OffsetSpec::AtTimestamp(Timestamp(time_ms)) = spec
         && time.parse::<i64>().is_err()
-        && let Some(remark) = utc_remark(TIME.name, time, time_ms, &Zoned::now())
+        && let Some(remark) = utc_remark(TIME.name, time, time_ms, &ZonedDateTime::now())
     {
         writeln!(console.err()?, "{remark}")?;
     }
@@ -228,7 +228,7 @@ fn offset_spec(text: &str) -> Result<OffsetSpec, Stop> {
         "earliest-pending-upload" | "-6" => Ok(OffsetSpec::EarliestPendingUpload),
         _ => match text.parse() {
             Ok(timestamp) => Ok(OffsetSpec::AtTimestamp(Timestamp(timestamp))),
-            Err(_) => match parse_date_or_age(text, &Zoned::now().with_time_zone(TimeZone::UTC)) {
+            Err(_) => match parse_date_or_age(text, &ZonedDateTime::now().with_time_zone(TimeZone::UTC)) {
                 Some(time) => Ok(OffsetSpec::AtTimestamp(Timestamp(time.as_millisecond()))),
                 None => Err(Stop::Message(format!(
                     "Malformed time argument {text}. Please use -1 or latest / -2 or earliest / -3 or max-timestamp / -4 or \

@@ -119,7 +119,7 @@ pub(crate) fn check_execution(arguments: &Arguments) -> Result<(), Stop> {
 pub(crate) async fn admin_of(arguments: &Arguments) -> Result<Admin, Stop> {
     let admin = admin_client(arguments.value(&COMMAND_CONFIG)?, arguments.value(&BOOTSTRAP_SERVER)?)?;
     let timeout = arguments.duration(&TIMEOUT)?;
-    let limit = Some(timeout).filter(|_| arguments.has(&TIMEOUT));
+    let limit = arguments.has(&TIMEOUT).then_some(timeout);
     arguments.find_node_within(limit, admin.client().config()).await?;
     Ok(admin.with_timeout(timeout))
 }

@@ -58,7 +58,10 @@ impl Installed {
         // The nodes of another run may have the library mapped, so it is replaced and not overwritten.
         let part = self.clock_library().with_added_extension("part");
         let mut cc = Command::new("cc");
-        run(cc.args(["-shared", "-fPIC", "-O1", "-o"]).arg(&part).arg(Path::new(SOURCES).join("c/clock.c")))?;
+        run(cc
+            .args(["-std=gnu23", "-shared", "-fPIC", "-O1", "-o"])
+            .arg(&part)
+            .arg(Path::new(SOURCES).join("c/clock.c")))?;
         Ok(fs::rename(part, self.clock_library())?)
     }
 

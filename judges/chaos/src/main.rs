@@ -8,7 +8,7 @@
 //! With `--pairs`, it plays [`pairs`] of faults instead, and judges the advice for their repair. With `--damage`, it applies
 //! file [`damage`] and power cuts, and checks that the replicas repair themselves.
 //!
-//! It needs root, Java 17, Maven, Python 3, `cc` and Debian's `apt-get`. It is never part of the product.
+//! It needs root, Java 25, Maven, Python 3, `cc` and Debian's `apt-get`. It is never part of the product.
 
 mod checker;
 mod cluster;

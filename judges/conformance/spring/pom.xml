@@ -6,7 +6,7 @@
   <version>1</version>
   <packaging>pom</packaging>
   <dependencies>
-    <dependency><groupId>org.springframework.cloud</groupId><artifactId>spring-cloud-stream-schema-registry-client</artifactId><version>4.2.0</version>
+    <dependency><groupId>org.springframework.cloud</groupId><artifactId>spring-cloud-stream-schema-registry-client</artifactId><version>4.3.0</version>
       <exclusions><exclusion><groupId>org.springframework.boot</groupId><artifactId>spring-boot-starter-logging</artifactId></exclusion></exclusions>
     </dependency>
     <dependency><groupId>org.apache.kafka</groupId><artifactId>kafka-clients</artifactId><version>4.3.1</version></dependency>

@@ -9,7 +9,7 @@
 //! Some scenarios are [suites]: other projects' tests of their own clients, or of Apache Kafka itself. They come from
 //! public registries. This repository only lists the tests, which of them pass, and what is missing for the others.
 //!
-//! It needs Java 17, Maven, Python 3, Debian's `apt-get`, Node.js with npm, and Go. It is never part of the product.
+//! It needs Java 25, Maven, Python 3, Debian's `apt-get`, Node.js with npm, and Go. It is never part of the product.
 
 mod browser;
 mod clients;

@@ -7,7 +7,7 @@
 //! values that differ between any two nodes ([`normalise`]) and [compared](compare). Another codec, in a process of its
 //! own, must be able to read them as well ([`peer`]). [`explained`] lists the intended differences.
 //!
-//! It needs Java 17 and is never released.
+//! It needs Java 25 and is never released.
 
 mod answer;
 mod cases;

@@ -6,7 +6,7 @@
 //! three, intact and damaged, with both loaders, and compares the results byte by byte. `takeover` starts Kafka's node
 //! on a directory that our log manager has recovered. `compaction` runs both cleaners on the third. Start at [`Part`].
 //!
-//! It downloads Kafka by Maven and needs Java 17. It is never part of the product.
+//! It downloads Kafka by Maven and needs Java 25. It is never part of the product.
 
 mod compaction;
 mod compare;

@@ -1,6 +1,6 @@
 //! Runs Apache Kafka and Ottla on this machine, for the crates that compare the two.
 //!
-//! [`Kafka`] downloads the jars once by Maven and runs their classes, and our own classes that use them, on Java 17 or
+//! [`Kafka`] downloads the jars once by Maven and runs their classes, and our own classes that use them, on Java 25 or
 //! later. [`Pair`] has both products. A [`Node`] of either can be formatted, started, stopped and killed. It runs as a
 //! [`Server`], which is any process that listens on a port. Three nodes make a [`Cluster`]. This crate compares nothing
 //! itself and is never released.

@@ -16,7 +16,7 @@ use crate::shell;
 pub(super) const GLIBC: &str = "2.17";
 
 /// The versions that are installed, into a folder of their own, if they are missing.
-const CARGO_ZIGBUILD: &str = "0.24.1";
+const CARGO_ZIGBUILD: &str = "0.25.1";
 const ZIG: &str = "0.17.1";
 
 /// Builds `ottla` and returns its path.

@@ -27,8 +27,8 @@ const TUNED: [&str; 8] = [
     "ottla-wire",
 ];
 
-/// How the symbols of the crate that depends on all other tuned ones begin.
-const SERVER_SYMBOLS: &str = "_ZN19ottla_broker_server";
+/// How symbols name the crate that depends on all other tuned ones.
+const SERVER_SYMBOLS: &str = "19ottla_broker_server";
 
 /// The `llvm-profdata` of the compiler's LLVM; that of another version cannot read the counts.
 pub(super) fn find_profdata() -> anyhow::Result<Result<PathBuf, String>> {
@@ -85,7 +85,7 @@ pub(super) fn build(target: &str, build: impl Fn(&str) -> Command) -> anyhow::Re
     let mut names = functions.lines().filter_map(|line| line.rsplit(';').next());
     let binary = fs::read(binaries.join("ottla"))?;
     let symbols = String::from_utf8_lossy(&binary);
-    let is_used = names.any(|name| name.starts_with(SERVER_SYMBOLS) && symbols.contains(name));
+    let is_used = names.any(|name| name.contains(SERVER_SYMBOLS) && symbols.contains(name));
     ensure!(is_used, "the binary has no function of the profile {}", profile.display());
     Ok(())
 }

@@ -89,11 +89,12 @@ fn from_variables(
     let target: Uri = format!("{protocol}://{host}").parse().map_err(io::Error::other)?;
     let host = name_of(host);
     // The matcher ignores a malformed proxy, so a stand-in shows whether the host is an exception. Its `*` leaves out IP addresses.
-    let is_exception = Matcher::builder().all("proxy").no(&exceptions).build().intercept(&target).is_none();
+    let is_exception =
+        Matcher::builder().all("proxy").no(&exceptions).build_lossy().intercept(&target).is_none();
     if is_exception || exceptions.trim() == "*" || is_internal(host) {
         return Ok(None);
     }
-    let found = Matcher::builder().all(url.trim()).build().intercept(&target);
+    let found = Matcher::builder().all(url.trim()).build_lossy().intercept(&target);
     let Some(found) = found.filter(|found| found.uri().scheme_str() == Some("http")) else {
         return Err(io::Error::other(format!(
             "{variable} is not a valid HTTP proxy URL: specify http://HOST:PORT or \

@@ -30,7 +30,8 @@ pub fn parse_timestamp(text: &str) -> Result<i64, String> {
         None => (time, "Z"),
     };
     let parsed = || {
-        let time = DateTime::from_parts(date_of(date)?, time_of(clock)?).to_zoned(TimeZone::UTC).ok()?;
+        let time =
+            DateTime::from_parts(date_of(date)?, time_of(clock)?).to_zoned_datetime(TimeZone::UTC).ok()?;
         Some(time.timestamp().as_millisecond() - zone_ms(zone)?)
     };
     parsed().ok_or_else(unparseable)
@@ -91,7 +92,8 @@ mod tests {
 
     #[test]
     fn dates_are_those_of_the_zone() {
-        let india = TimeZone::fixed(jiff::tz::offset(5).saturating_add(jiff::SignedDuration::from_mins(30)));
+        let india =
+            TimeZone::fixed(jiff::tz::offset(5).saturating_add(jiff::SignedDuration::from_mins(30)).unwrap());
         let text = format_date("yyyy-MM-dd HH:mm Z XXX", 1_795_603_412_144, &india);
         assert_eq!(text, "2026-11-25 16:13 +0530 +05:30");
     }

@@ -143,7 +143,7 @@ async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Sto
     }
     let admin = admin_client(arguments.value(&COMMAND_CONFIG)?, arguments.value(&BOOTSTRAP_SERVER)?)?;
     let timeout = arguments.duration(&TIMEOUT)?;
-    let limit = Some(timeout).filter(|_| arguments.has(&TIMEOUT));
+    let limit = arguments.has(&TIMEOUT).then_some(timeout);
     arguments.find_node_within(limit, admin.client().config()).await?;
     let admin = admin.with_timeout(timeout);
     let result = if arguments.has(&LIST) {

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, SystemTime};
 
-use jiff::Zoned;
+use jiff::ZonedDateTime;
 use jiff::tz::TimeZone;
 use ottla_cli_frame::java::{CAPACITY, exception_text, hash_code, parse_timestamp, sort_as_map};
 use ottla_cli_frame::times::{parse_age, parse_date_or_age, utc_remark};
@@ -199,7 +199,7 @@ pub(crate) async fn plan_for(
     }
     if let Some(text) = arguments.value(&TO_DATETIME)? {
         let time_ms = time_of(text)?;
-        if let Some(remark) = utc_remark(TO_DATETIME.name, text, time_ms, &Zoned::now()) {
+        if let Some(remark) = utc_remark(TO_DATETIME.name, text, time_ms, &ZonedDateTime::now()) {
             writeln!(console.err()?, "{remark}")?;
         }
         return at_time(admin, console, partitions, time_ms).await;
@@ -307,7 +307,7 @@ async fn at_time(
 /// Parses a time in Kafka's format or in one that people type. It is in UTC unless the text names another zone.
 fn time_of(text: &str) -> Result<i64, Failure> {
     let exception = |why| Failure::Exception(format!("java.text.ParseException: {why}"));
-    let now = Zoned::now().with_time_zone(TimeZone::UTC);
+    let now = ZonedDateTime::now().with_time_zone(TimeZone::UTC);
     match (parse_timestamp(text), parse_date_or_age(text, &now)) {
         (Ok(time_ms), _) => Ok(time_ms),
         (Err(_), Some(time)) => Ok(time.as_millisecond()),
@@ -317,7 +317,7 @@ fn time_of(text: &str) -> Result<i64, Failure> {
 
 fn time_before(text: &str) -> Result<i64, Failure> {
     let Some(OffsetReset::ByDuration(age)) = OffsetReset::parse(&format!("by_duration:{text}")) else {
-        let since = parse_age(text).and_then(|age| Zoned::now().checked_sub(age).ok());
+        let since = parse_age(text).and_then(|age| ZonedDateTime::now().checked_sub(age).ok());
         let wrong = || Failure::Exception("Text cannot be parsed to a Duration".to_owned());
         return Ok(since.ok_or_else(wrong)?.timestamp().as_millisecond());
     };

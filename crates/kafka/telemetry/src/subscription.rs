@@ -121,7 +121,12 @@ fn distinct(texts: &[String]) -> Vec<String> {
 /// another.
 fn selection_id(client: Uuid, prefixes: &[String], interval_ms: i32) -> i32 {
     let text = format!("[{}]{interval_ms}", prefixes.join(", "));
-    let words = client.0.chunks_exact(4).map(|word| u32::from_be_bytes([word[0], word[1], word[2], word[3]]));
+    let words = client
+        .0
+        .as_chunks::<4>()
+        .0
+        .iter()
+        .map(|word| u32::from_be_bytes([word[0], word[1], word[2], word[3]]));
     (crc32c(text.as_bytes()) ^ words.fold(0, |sum, word| sum ^ word)).cast_signed()
 }
 

@@ -230,8 +230,8 @@ impl Planner {
                     let was_view = |moment: &Moment| matches!(&name, TableName::Topic(name, View::Named) if moment.was_view(name));
                     let mut table = None;
                     if was_view(&self.moment) {
-                        table = Some(Box::pin(self.table(&name, question, &statement, parameters)).await)
-                            .filter(|_| was_view(&self.moment));
+                        let read = Box::pin(self.table(&name, question, &statement, parameters)).await;
+                        table = was_view(&self.moment).then_some(read);
                     }
                     let (table, facts) = match table {
                         Some(table) => table?,

@@ -18,7 +18,7 @@ pub(super) const RATE: u32 = 2000;
 pub(super) fn measure(work: &Path, clients: &Clients, rounds: u32, seconds: u64) -> anyhow::Result<Spread> {
     eprintln!("the bare loop");
     let program = work.join("bare-loop");
-    run(Command::new("cc").args(["-O2", SOURCE, "-o"]).arg(&program))?;
+    run(Command::new("cc").args(["-std=gnu23", "-O2", SOURCE, "-o"]).arg(&program))?;
     let [port] = ports::free()?;
     let mut command = Command::new(program);
     command.arg(port.to_string());

@@ -97,6 +97,6 @@ mod tests {
         let report = Report::of_top(
             "2 partitions may have lost records: busy7-0 from offset 0, mixed7-0 from offset 12.",
         );
-        assert_eq!(report.lost_in("mixed7"), [12..=i64::MAX]);
+        assert_eq!(report.lost_in("mixed7"), [RangeInclusive::new(12, i64::MAX)]);
     }
 }

@@ -38,14 +38,12 @@ APPLICABLE = {
     STATELESS: ["server-stateless", "tools-list", "dns-rebinding-protection", "caching", "http-header-validation"],
 }
 
-PROGRAM = Path(SITE["suite"]) / "dist/any-node.js"
+PROGRAM = Path(SITE["suite"]) / "dist/index.js"
 RUNS = {}
 
 
 def prepare():
     """Starts the suite, which runs beside the other checks."""
-    # Node.js 20 lacks this function, which only another command of the suite calls.
-    PROGRAM.write_text(PROGRAM.with_name("index.js").read_text().replace("globSync as ", "existsSync as ", 1))
     for revision in APPLICABLE:
         options = ["--url", f"http://{OPEN.ports['console']}/mcp", "--suite", "all", "--spec-version", revision]
         command = ["node", PROGRAM, "server", *options, "--output-dir", WORK / f"suite-{revision}"]

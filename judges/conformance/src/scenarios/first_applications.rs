@@ -46,7 +46,7 @@ impl Page {
         let parts: Vec<&str> = text.split("```").collect();
 
         let mut page = Self::default();
-        for pair in parts.chunks_exact(2) {
+        for pair in parts.as_chunks::<2>().0 {
             let (language, code) = pair[1].split_once('\n').unwrap_or_default();
             match language {
                 "sh" => page.commands.push(code.to_owned()),

@@ -28,11 +28,11 @@ pub(super) const SCENARIO: Scenario = Scenario {
 const SENDERS: &[Sender] = &[
     Sender { name: "standard", is_python: true, package: "standardwebhooks==1.4.2", is_quick: true },
     Sender { name: "github", is_python: false, package: "@octokit/webhooks-methods@6.0.0", is_quick: true },
-    Sender { name: "svix", is_python: true, package: "svix==2.9.1", is_quick: false },
+    Sender { name: "svix", is_python: true, package: "svix==2.12.0", is_quick: false },
     Sender { name: "stripe", is_python: true, package: "stripe==17.2.0", is_quick: false },
     Sender { name: "twilio", is_python: true, package: "twilio==9.14.1", is_quick: false },
-    Sender { name: "shopify", is_python: false, package: "@shopify/shopify-api@13.1.0", is_quick: false },
-    Sender { name: "slack", is_python: false, package: "@slack/bolt@5.2.0", is_quick: false },
+    Sender { name: "shopify", is_python: false, package: "@shopify/shopify-api@15.2.0", is_quick: false },
+    Sender { name: "slack", is_python: false, package: "@slack/bolt@5.2.1", is_quick: false },
 ];
 
 struct Sender {

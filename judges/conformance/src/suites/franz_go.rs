@@ -29,7 +29,7 @@ const LIST: &str = include_str!("../../suites/franz-go/tests.tsv");
 
 const PACKAGE: &str = "github.com/twmb/franz-go/pkg/kgo";
 
-const VERSION: &str = "v1.22.0";
+const VERSION: &str = "v1.22.6";
 
 /// Records that pass through each chain of groups.
 const RECORDS: &str = "10000";

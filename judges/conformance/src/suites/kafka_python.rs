@@ -25,7 +25,7 @@ pub(crate) const SCENARIO: Scenario = Scenario {
 
 const LIST: &str = include_str!("../../suites/kafka-python/tests.tsv");
 
-const VERSION: &str = "3.0.12";
+const VERSION: &str = "3.0.13";
 
 /// The time limit of a test.
 const TEST_SECONDS: u64 = 120;

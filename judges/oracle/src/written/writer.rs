@@ -167,8 +167,8 @@ impl Writer {
             let header_count = self.dice.below(headers.len() as u64 + 1) as usize;
             builder.append(&NewRecord {
                 timestamp: Timestamp(self.now.0 - self.dice.below(100) as i64),
-                key: Some(key.as_bytes()).filter(|_| !self.dice.one_in(4)),
-                value: Some(value.as_bytes()).filter(|_| !self.dice.one_in(9)),
+                key: (!self.dice.one_in(4)).then_some(key.as_bytes()),
+                value: (!self.dice.one_in(9)).then_some(value.as_bytes()),
                 headers: &headers[..header_count],
             })?;
         }

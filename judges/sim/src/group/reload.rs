@@ -111,7 +111,7 @@ fn compare_group(group: &ClassicGroup, loaded: &ClassicGroup, may_be_unassigned:
                 may_be_unassigned && loaded.members().all(|member| member.assignment.is_empty());
             let known = |group: &ClassicGroup| -> Vec<_> {
                 let members = group.members().map(|member| {
-                    let assignment = Some(member.assignment.clone()).filter(|_| !is_overwritten);
+                    let assignment = (!is_overwritten).then(|| member.assignment.clone());
                     (member.id.clone(), member.metadata(protocol_name), assignment)
                 });
                 members.collect()

@@ -97,7 +97,7 @@ impl Workload {
         for _ in 0..count {
             let key = [self.dice.below(12) as u8];
             let value = self.dice.roll().to_be_bytes();
-            let value = Some(&value[..]).filter(|_| !self.dice.one_in(3));
+            let value = (!self.dice.one_in(3)).then_some(&value[..]);
             builder
                 .append(&NewRecord { timestamp: cluster.now(), key: Some(&key), value, headers: &[] })
                 .expect("the record fits");

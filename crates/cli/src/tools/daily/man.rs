@@ -46,7 +46,8 @@ mod tests {
         let man = directory.path().join("share/man/man1");
         let (mut out, mut err) = (Vec::new(), Vec::new());
         let arguments = [OsString::from("man"), man.clone().into()];
-        crate::run(OsStr::new("ottla"), arguments, &mut Console::new(&mut out, &mut err));
+        let code = crate::run(OsStr::new("ottla"), arguments, &mut Console::new(&mut out, &mut err));
+        assert_eq!(code, std::process::ExitCode::SUCCESS);
         assert_eq!((out, err), (Vec::new(), Vec::new()));
         assert_eq!(fs::read_dir(&man).unwrap().count(), crate::tools::all_tools().count() + 1);
         assert!(fs::read_to_string(man.join("ottla-topics.1")).unwrap().contains(".SH OPTIONS"));

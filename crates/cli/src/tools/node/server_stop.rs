@@ -230,7 +230,7 @@ fn listening_socket(line: &str) -> Option<(u16, &str)> {
     let columns: Vec<&str> = line.split_whitespace().collect();
     let (address, state, inode) = (columns.get(1)?, columns.get(3)?, columns.get(9)?);
     let (_, port) = address.rsplit_once(':')?;
-    Some((u16::from_str_radix(port, 16).ok()?, *inode)).filter(|_| *state == LISTENS)
+    (*state == LISTENS).then_some((u16::from_str_radix(port, 16).ok()?, *inode))
 }
 
 /// The configuration file in a node's command line; `Some(None)` for a node without one, `None` for another program.

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, anyhow};
 use futures_util::StreamExt as _;
 use jiff::tz::TimeZone;
-use jiff::{Timestamp, Zoned};
+use jiff::{Timestamp, ZonedDateTime};
 use ottla_backup::{Backup, BackupError, FinishedRun, RunOptions, back_up, verify};
 use ottla_cli_frame::times::parse_age;
 use ottla_cli_frame::{
@@ -188,7 +188,7 @@ pub(super) fn topic_filter(arguments: &Arguments) -> Result<Filter, Stop> {
 /// As `--until` reads it.
 pub(super) fn shown_time(time_ms: i64) -> String {
     let time = Timestamp::from_millisecond(time_ms).unwrap_or_default();
-    time.to_zoned(TimeZone::UTC).strftime("%Y-%m-%dT%H:%M:%S%.3fZ").to_string()
+    time.to_zoned_datetime(TimeZone::UTC).strftime("%Y-%m-%dT%H:%M:%S%.3fZ").to_string()
 }
 
 /// Says now and then how many bytes are copied.
@@ -205,8 +205,8 @@ pub(super) fn progress<'a>(console: &'a mut Console<'_>) -> impl FnMut(i64) + 'a
 
 fn length_of_time(arguments: &Arguments, option: &OptionSpec) -> Result<Option<Duration>, Stop> {
     let Some(text) = arguments.value(option)? else { return Ok(None) };
-    let length =
-        parse_age(text).and_then(|span| Duration::try_from(span.to_duration(&Zoned::now()).ok()?).ok());
+    let length = parse_age(text)
+        .and_then(|span| Duration::try_from(span.to_duration(&ZonedDateTime::now()).ok()?).ok());
     let wrong = || {
         Stop::Usage(format!(
             "--{} {text} is not a valid duration; use a value such as 30s, 10m, 12h or 30d.",

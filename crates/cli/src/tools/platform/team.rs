@@ -410,7 +410,7 @@ pub(super) async fn set_limits(
         changes.push(ConfigChange {
             name: key.into(),
             operation,
-            value: Some(value.into()).filter(|_| operation == AlterOperation::Set),
+            value: (operation == AlterOperation::Set).then_some(value.into()),
         });
     }
     if !changes.is_empty() {

@@ -56,7 +56,7 @@ impl<'a> Tokens<'a> {
             next = self.scan();
         }
         let is_expected = trim(next) == expected;
-        self.next = Some(next).filter(|_| !is_expected);
+        self.next = (!is_expected).then_some(next);
         is_expected
     }
 

@@ -255,7 +255,7 @@ impl<'a> SchemaReader<'a> {
         }
         let fields = self.fields(place)?;
         let schema = struct_of(&fields);
-        self.known.insert(place, (fields, Some(field.number).filter(|_| !field.is_repeated)));
+        self.known.insert(place, (fields, (!field.is_repeated).then_some(field.number)));
         Ok(schema)
     }
 

@@ -297,7 +297,7 @@ impl Stream {
             }
             Event::Query { thread, database, .. } => self.query(*thread, database, statement, &effects, now),
             Event::Statement(statement) => {
-                self.progress.query = Some(statement.clone()).filter(|_| self.settings.has_queries);
+                self.progress.query = self.settings.has_queries.then(|| statement.clone());
                 Vec::new()
             }
             Event::Commit | Event::Prepare => self.commit(),

@@ -340,7 +340,7 @@ impl Shape {
             has_plain_tables: values.is_true("sanitizeTopics")
                 && (is_exact || values.optional("topic2TableMap").is_none()),
             has_plain_columns: values.is_true("sanitizeFieldNames"),
-            class_decimals: Some(decimals).filter(|_| !is_exact),
+            class_decimals: (!is_exact).then_some(decimals),
             deletes: values.is_true("deleteEnabled") || values.optional(MODE.name).is_some(),
             key_column: values.optional("kafkaKeyFieldName").map(str::to_owned),
             data_column: values.optional("kafkaDataFieldName").map(str::to_owned),

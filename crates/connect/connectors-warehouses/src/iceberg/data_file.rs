@@ -198,7 +198,7 @@ fn ends<'a>(kind: &Kind, statistics: &'a Statistics) -> Option<(Scalar<'a>, Scal
     let value = |bytes: &'a [u8]| {
         let number =
             |number: i64| if is_decimal { Scalar::Decimal(number.into()) } else { Scalar::Integer(number) };
-        let float = |number: f64| Some(Scalar::Float(number)).filter(|_| !number.is_nan());
+        let float = |number: f64| (!number.is_nan()).then_some(Scalar::Float(number));
         match statistics {
             Statistics::Boolean(_) => Some(Scalar::Boolean(bytes != [0])),
             Statistics::Int32(_) => Some(number(i32::from_le_bytes(bytes.try_into().ok()?).into())),

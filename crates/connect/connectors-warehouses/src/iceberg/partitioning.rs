@@ -118,7 +118,7 @@ fn cell_at<'a>(cells: &'a [Cell], path: &[usize]) -> Option<&'a Cell> {
     let (place, rest) = path.split_first()?;
     match cells.get(*place)? {
         Cell::Struct(parts) => cell_at(parts, rest),
-        cell => Some(cell).filter(|_| rest.is_empty()),
+        cell => rest.is_empty().then_some(cell),
     }
 }
 

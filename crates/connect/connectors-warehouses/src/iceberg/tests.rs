@@ -83,7 +83,10 @@ impl State {
             None => Some(self.apply(&request)),
             Some(Fault::Refused(status)) => Some(status),
             Some(Fault::Taken(status)) => Some(self.apply(&request).max(status)),
-            Some(Fault::Unanswered) => Some(self.apply(&request)).filter(|_| false),
+            Some(Fault::Unanswered) => {
+                self.apply(&request);
+                None
+            }
             Some(Fault::Late) => {
                 self.late = Some(request);
                 Some(504)

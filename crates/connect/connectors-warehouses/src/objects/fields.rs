@@ -55,7 +55,7 @@ fn text_time(text: &str) -> Option<i64> {
         return Some(time.as_millisecond());
     }
     let local = text.parse::<DateTime>().or_else(|_| text.parse::<Date>().map(|date| date.at(0, 0, 0, 0)));
-    Some(local.ok()?.to_zoned(TimeZone::UTC).ok()?.timestamp().as_millisecond())
+    Some(local.ok()?.to_zoned_datetime(TimeZone::UTC).ok()?.timestamp().as_millisecond())
 }
 
 #[cfg(test)]

@@ -41,7 +41,7 @@ impl PathFormat {
         let local = match self.duration_ms {
             ..=0 => local,
             duration => {
-                let utc = local.to_zoned(TimeZone::UTC).ok()?.timestamp().as_millisecond();
+                let utc = local.to_zoned_datetime(TimeZone::UTC).ok()?.timestamp().as_millisecond();
                 let start = utc.div_euclid(duration).checked_mul(duration)?;
                 TimeZone::UTC.to_datetime(Timestamp::from_millisecond(start).ok()?)
             }

@@ -43,7 +43,7 @@ impl Schedule {
     /// The first time after `now`, at the latest the next midnight.
     fn next(&self, now: i64) -> i64 {
         let Ok(time) = Timestamp::from_millisecond(now) else { return i64::MAX };
-        let midnight = time.to_zoned(self.zone.clone()).start_of_day();
+        let midnight = time.to_zoned_datetime(self.zone.clone()).start_of_day();
         let tomorrow = midnight.as_ref().ok().and_then(|day| day.checked_add(Span::new().days(1)).ok());
         let (Ok(midnight), Some(tomorrow)) = (midnight, tomorrow) else { return i64::MAX };
         let start = midnight.timestamp().as_millisecond();

@@ -213,7 +213,7 @@ impl Feed {
         let count = requests.len();
         for (place, (request, last)) in requests.into_iter().enumerate() {
             // A row of upserts may have values of earlier records, so only the whole batch counts. A repeated change does no harm.
-            let last = if place + 1 == count { Some(batch.last) } else { Some(last).filter(|_| !is_keyed) };
+            let last = if place + 1 == count { Some(batch.last) } else { (!is_keyed).then_some(last) };
             line.channel.send(client, &request, last).await?;
         }
         Ok(if count == 0 { Outcome::Stored } else { Outcome::Pending })

@@ -208,7 +208,7 @@ impl Lane {
             note += &format!(" {}", round.end);
             note.extend(round.handles.iter().map(|(table, handle)| format!(" {table}={handle}")));
         }
-        Some(note).filter(|_| self.begun.is_none())
+        self.begun.is_none().then_some(note)
     }
 
     pub(super) fn bytes(&self) -> usize {

@@ -64,10 +64,10 @@ impl Warehouse {
                 } else if !announces
                     || self.keyed.get(&key).is_none_or(|(version, _)| *version <= batch.stamp)
                 {
-                    self.keyed.insert(key, (batch.stamp, Some(named).filter(|_| !row.is_deletion)));
+                    self.keyed.insert(key, (batch.stamp, (!row.is_deletion).then_some(named)));
                 }
             }
-            self.position = Some(batch.last + 1).filter(|_| !announces);
+            self.position = (!announces).then_some(batch.last + 1);
         }
         failure.map_or(Ok(Outcome::Stored), |_| Err(TaskError::retriable("no answer".to_owned())))
     }
@@ -268,7 +268,7 @@ impl Bench {
         for (count, kind) in steps {
             self.warehouse.lock().failure =
                 [Some(true), Some(false)].get(usize::from(*kind)).copied().flatten();
-            let _a_failure_ends_the_task = self.step(*count, Some(Sealing::Tick).filter(|_| *kind < 4));
+            let _a_failure_ends_the_task = self.step(*count, (*kind < 4).then_some(Sealing::Tick));
             self.task.take_if(|_| *kind == 4);
         }
     }

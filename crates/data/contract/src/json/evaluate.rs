@@ -276,7 +276,7 @@ impl<'a> Run<'a> {
                 Err(failure) => {
                     let progress = failure.progress(at, self.tape);
                     if progress >= furthest.0 {
-                        furthest = (progress, Some(failure).filter(|_| progress > furthest.0));
+                        furthest = (progress, (progress > furthest.0).then_some(failure));
                     }
                 }
             }

@@ -12,7 +12,7 @@ use crate::spelling::{
     NULL, Spelling, is_changed_without_quotes, needs_apostrophe, needs_quotes, without_inner_apostrophes,
 };
 
-const DELIMITERS: [u8; 4] = [b',', b';', b'\t', b'|'];
+const DELIMITERS: [u8; 4] = *b",;\t|";
 
 /// A text file with a known dialect.
 pub(super) struct Delimited {

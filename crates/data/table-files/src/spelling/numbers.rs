@@ -51,7 +51,7 @@ impl<'a> NumberText<'a> {
             (number.digits, number.exponent) = number.digits.split_at(at);
             let power = &number.exponent[1..];
             // `12E3` is rather the code of a product.
-            let unsigned = Some(power).filter(|_| !is_digits(number.digits));
+            let unsigned = (!is_digits(number.digits)).then_some(power);
             power.strip_prefix(['+', '-']).or(unsigned).filter(|power| is_digits(power))?;
         }
         let fits = number.fits(DecimalMark::Point) || number.fits(DecimalMark::Comma);

@@ -80,7 +80,7 @@ pub(super) fn start(options: NodeOptions) -> Result<Node, StartError> {
     let access = AccessControl::new(&config, &audit).map_err(SuperUserError)?.map(Arc::new);
     let links = open_links(&options.written, &config, logins.clone()).map_err(StartError::Thread)?;
     let (suspects, suspected) = Suspects::new();
-    let suspects = Some(suspects).filter(|_| config.keys.quorum.ottla_quick_failover_enable);
+    let suspects = config.keys.quorum.ottla_quick_failover_enable.then_some(suspects);
     let network = QuorumNetwork { links: Arc::<Links>::clone(&links), suspects: suspects.clone() };
     let mut metadata = open_metadata(&options, &config, &storage, &sockets, network)?;
     // The cache is empty until other voters have said which records are committed.

@@ -85,7 +85,9 @@ impl FollowError {
 impl Partition {
     /// Keeps other fetchers from the log; `None` if the partition was assigned again after this turn.
     pub(super) fn lock_for_fetcher(&self, turn: u32) -> Option<parking_lot::MutexGuard<'_, ()>> {
-        Some(self.copying.lock()).filter(|_| self.fetcher_turn.load(Ordering::Acquire) == turn)
+        // The turn may change while this waits for the lock.
+        let guard = self.copying.lock();
+        (self.fetcher_turn.load(Ordering::Acquire) == turn).then_some(guard)
     }
 
     /// Calls `look` with the log, if this node follows in this epoch.

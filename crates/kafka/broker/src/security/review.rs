@@ -189,7 +189,7 @@ fn teams(broker: &Broker, authorizer: &Authorizer, client: &Principal, sees_all:
                 .map(|quota| quota.limit)
         };
 
-        let namesake = Some(name.as_str()).filter(|_| !team.excludes_namesake);
+        let namesake = (!team.excludes_namesake).then_some(name.as_str());
         let groups: BTreeSet<_> =
             team.members.iter().filter_map(|member| Principal::group_name(member)).chain(namesake).collect();
         let groups = groups.into_iter().filter_map(|group| {

@@ -351,10 +351,7 @@ impl Raft {
             Some(request) => {
                 let (is_sent, again_at) = self.send(now, leader, |_| request);
                 self.wake_at(again_at);
-                if !is_sent {
-                    return false;
-                }
-                true
+                is_sent
             }
             None => false,
         };

@@ -133,7 +133,7 @@ impl ClientConfig {
             Some(id) if !id.is_empty() => id.to_owned(),
             _ => format!("{default_id}-{}", next_number()),
         };
-        let optional_size = |name| Some(values.size(name)).filter(|_| values.number(name) >= 0);
+        let optional_size = |name| (values.number(name) >= 0).then_some(values.size(name));
         let has = |name| values.is_known(name);
         let retry_backoff_max = values.duration("retry.backoff.max.ms");
         // If only this key is set, the wait is meant to be constant.

@@ -221,7 +221,7 @@ async fn failed_acknowledgements_are_returned() {
     let unsettled = consumer.commit().await.unwrap();
     assert_eq!(
         (unsettled[0].offsets.clone(), unsettled[0].error.code),
-        (vec![0..=4], ErrorCode::InvalidRecordState)
+        (vec![std::ops::RangeInclusive::new(0, 4)], ErrorCode::InvalidRecordState)
     );
 }
 

@@ -153,7 +153,7 @@ impl ServerConfig {
                         return Err(wrong("use http://HOST:PORT or https://HOST:PORT"));
                     };
                     config.listener = address.trim_end_matches('/').to_owned();
-                    encrypted = Some(first).filter(|_| scheme == "https");
+                    encrypted = (scheme == "https").then_some(first);
                 }
                 "port" => config.listener = format!("0.0.0.0:{value}"),
                 "host.name" => {

@@ -5,6 +5,7 @@ mod election;
 mod forward;
 mod http;
 mod protection;
+mod state_lock;
 mod store;
 pub(crate) mod topic;
 

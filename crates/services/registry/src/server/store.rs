@@ -7,11 +7,11 @@ use std::time::Duration;
 use ottla_client::ConfigError;
 use ottla_client::admin::DescribeClusterOptions;
 use ottla_service::Sample;
-use parking_lot::RwLock;
 use tokio::sync::{Mutex, watch};
 
 use super::config::{ServerConfig, Storage};
 use super::election::{self, Membership, Role};
+use super::state_lock::StateLock;
 use super::topic::SchemasTopic;
 use crate::core::{Record, State};
 use crate::error::ApiError;
@@ -23,7 +23,7 @@ pub(super) const LEADER_TIMEOUT: Duration = Duration::from_secs(15);
 pub(super) const NO_LEADER: u32 = 50004;
 
 pub(super) struct Store {
-    state: Arc<RwLock<State>>,
+    state: Arc<StateLock<State>>,
     /// Allows one change at a time: each depends on the state after the change before it.
     turn: Mutex<()>,
     log: Log,
@@ -41,7 +41,7 @@ impl Store {
         address: SocketAddr,
         stopped: watch::Receiver<bool>,
     ) -> Result<Self, ConfigError> {
-        let state = Arc::new(RwLock::new(State::new(config.level)));
+        let state = Arc::new(StateLock::new(State::new(config.level)));
         let log = match &config.storage {
             Storage::Memory => Log::Memory,
             Storage::Topic(settings) => {
@@ -59,8 +59,7 @@ impl Store {
     /// Reads the state without parsing schemas. Waits until the topic has been read.
     pub(super) async fn read<T>(&self, ask: impl FnOnce(&State) -> T) -> Result<T, ApiError> {
         self.ready().await?;
-        // `read` would queue behind a record that waits for the end of a long comparison.
-        Ok(ask(&self.state.read_recursive()))
+        Ok(ask(&self.state.read_briefly()))
     }
 
     /// Reads the state and parses or compares schemas, which takes seconds for the largest. Other requests and the group's heartbeats
@@ -146,7 +145,7 @@ impl Store {
     pub(super) fn samples(&self) -> Vec<Sample> {
         let mut values = vec![("ottla_registry_leader", usize::from(self.is_leader()))];
         if !matches!(&self.log, Log::Topic { topic, .. } if !topic.followed.is_ready()) {
-            let state = self.state.read_recursive();
+            let state = self.state.read_briefly();
             values.push(("ottla_registry_subjects", state.subject_count()));
             values.push(("ottla_registry_schemas", state.schema_count()));
         }

@@ -14,9 +14,10 @@ use ottla_record::Header;
 use ottla_service::{FollowedTopic, FollowedTopicConfig, TopicError, TopicEvent};
 use ottla_wire::ErrorCode;
 use ottla_wire::damage::LostRecords;
-use parking_lot::{Mutex, RwLock};
+use parking_lot::Mutex;
 
 use super::config::TopicConfig;
+use super::state_lock::StateLock;
 use crate::core::{Key, Record, State, Unreadable};
 use crate::error::ApiError;
 
@@ -50,11 +51,11 @@ pub(super) struct SchemasTopic {
     has_open_write: AtomicBool,
     /// How many records the state has not taken.
     left_out: AtomicU64,
-    state: Arc<RwLock<State>>,
+    state: Arc<StateLock<State>>,
 }
 
 impl SchemasTopic {
-    pub(super) fn new(config: &TopicConfig, state: Arc<RwLock<State>>) -> Result<Self, ConfigError> {
+    pub(super) fn new(config: &TopicConfig, state: Arc<StateLock<State>>) -> Result<Self, ConfigError> {
         let timeout = config.timeout.as_millis().to_string();
         let producer = config.login.producer(&[
             ("client.id", "schema-registry"),

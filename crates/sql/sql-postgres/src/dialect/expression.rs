@@ -411,8 +411,7 @@ impl Binder<'_> {
             }
             "||" => {
                 // A literal has the type of the other side, if that has this operator. Beside a text, any value is one.
-                let types =
-                    [&left, &right].map(|value| Some(&value.data_type).filter(|_| !value.is_untyped()));
+                let types = [&left, &right].map(|value| (!value.is_untyped()).then_some(&value.data_type));
                 let has_list = types.iter().flatten().any(|data_type| item_of(data_type).is_some());
                 let is_json = |value: &Typed| {
                     value.data_type == JSONB

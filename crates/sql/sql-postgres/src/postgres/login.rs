@@ -79,8 +79,13 @@ async fn start(
     };
     let startup = String::from_utf8_lossy(&startup);
     let texts: Vec<&str> = startup.split('\0').collect();
-    let parameters: Vec<(&str, &str)> =
-        texts.chunks_exact(2).map(|pair| (pair[0], pair[1])).filter(|(name, _)| !name.is_empty()).collect();
+    let parameters: Vec<(&str, &str)> = texts
+        .as_chunks::<2>()
+        .0
+        .iter()
+        .map(|pair| (pair[0], pair[1]))
+        .filter(|(name, _)| !name.is_empty())
+        .collect();
     let extensions: Vec<String> = parameters
         .iter()
         .filter(|(name, _)| name.starts_with("_pq_."))

@@ -60,7 +60,7 @@ fn comparison(filter: &Expr, column: &Column) -> Option<(Operator, ScalarValue)>
                 exact.or_else(|| {
                     loose_bound(
                         operator,
-                        Some(value).filter(|_| is_cast_of(tested, column))?.as_literal()?,
+                        is_cast_of(tested, column).then_some(value)?.as_literal()?,
                         &column.1,
                     )
                 })

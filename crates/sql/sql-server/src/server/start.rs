@@ -259,7 +259,7 @@ impl PlannedQuery {
             .extend(self.view.iter().flat_map(|_| VIEW_TOPIC).map(|(key, value)| (key.into(), value.into())));
         let dead_letters =
             new_topic(&dead_letter_topic(&source.topic), partitions, replicas, "delete", region);
-        let dead_letters = Some(dead_letters).filter(|_| !self.planned.plan.models.is_empty());
+        let dead_letters = (!self.planned.plan.models.is_empty()).then_some(dead_letters);
         [topic].into_iter().chain(dead_letters).collect()
     }
 

@@ -145,7 +145,7 @@ impl Push {
             record_bytes: 1 << 10,
             problems: PushProblems::default(),
         };
-        let topic = Some(self.planned.from.topic.clone()).filter(|_| inputs == 1);
+        let topic = (inputs == 1).then(|| self.planned.from.topic.clone());
         let asker = Arc::new(Asker {
             service: self.service,
             query: self.id,

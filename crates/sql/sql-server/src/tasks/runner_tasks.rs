@@ -657,7 +657,7 @@ impl RunnerTasks {
         let asker = Arc::new(Asker {
             service: job.service.clone(),
             query: job.query_id.clone(),
-            topic: Some(job.topics[0].clone()).filter(|_| job.topics.len() == 1),
+            topic: (job.topics.len() == 1).then(|| job.topics[0].clone()),
             partition: number,
             hides_texts: false,
         });

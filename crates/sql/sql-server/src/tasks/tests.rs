@@ -551,7 +551,7 @@ fn check_foreign_keys(kind: &str, seed: u64) {
             };
         } else {
             let id = format!("c{}", random.below(12));
-            let town = Some(town).filter(|_| random.below(5) > 0);
+            let town = (random.below(5) > 0).then_some(town);
             if random.below(3) == 0 {
                 cluster.write("customers", &id, None);
                 people.remove(&id);

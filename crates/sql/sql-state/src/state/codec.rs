@@ -168,7 +168,14 @@ impl<'a> Reader<'a> {
             12 => {
                 let length = self.length()?.checked_mul(2).ok_or(CodecError("unexpected end of data"))?;
                 let values = self.values(length)?;
-                Value::Map(values.chunks_exact(2).map(|entry| (entry[0].clone(), entry[1].clone())).collect())
+                Value::Map(
+                    values
+                        .as_chunks::<2>()
+                        .0
+                        .iter()
+                        .map(|entry| (entry[0].clone(), entry[1].clone()))
+                        .collect(),
+                )
             }
             13 => {
                 let length = self.length()?;

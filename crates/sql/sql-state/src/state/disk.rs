@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 
 use fjall::config::PartitioningPolicy;
 use fjall::{Database, Keyspace, KeyspaceCreateOptions, PersistMode};
-use parking_lot::{MappedRwLockReadGuard, Mutex, RwLock, RwLockReadGuard};
+use parking_lot::{MappedRecursiveRwLockReadGuard, Mutex, RecursiveRwLock, RecursiveRwLockReadGuard};
 
 use super::codec::time_of;
 use super::recent::Recent;
@@ -79,7 +79,7 @@ struct Files {
 
 struct Shared {
     /// `None` after an erasure has failed to open the new files.
-    files: RwLock<Option<Files>>,
+    files: RecursiveRwLock<Option<Files>>,
     /// By the name of the task.
     leases: Mutex<BTreeMap<String, Lease>>,
     /// The maximum size of the recent entries of all tasks.
@@ -165,12 +165,12 @@ impl Shared {
             }
         }
         let recent_bytes_max = usize::try_from(memory / 8 * 3).unwrap_or(usize::MAX);
-        Ok(Self { files: RwLock::new(Some(files)), leases: Mutex::new(leases), recent_bytes_max })
+        Ok(Self { files: RecursiveRwLock::new(Some(files)), leases: Mutex::new(leases), recent_bytes_max })
     }
 
     /// Waits while an erasure replaces the files. A scan reads other entries meanwhile, so the lock is recursive.
-    fn files(&self) -> Result<MappedRwLockReadGuard<'_, Files>, StoreError> {
-        let files = RwLockReadGuard::try_map(self.files.read_recursive(), Option::as_ref);
+    fn files(&self) -> Result<MappedRecursiveRwLockReadGuard<'_, Files>, StoreError> {
+        let files = RecursiveRwLockReadGuard::try_map(self.files.read(), Option::as_ref);
         files.map_err(|_| StoreError("its files are closed".to_owned()))
     }
 

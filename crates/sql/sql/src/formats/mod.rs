@@ -264,7 +264,7 @@ fn sql_type(data_type: &DataType, reader: Option<Format>) -> SqlType {
             let needs_schema =
                 logical.steps_per_millisecond() > Some(1) || *logical == Logical::VariableDecimal;
             let is_readable = reader.is_some_and(|format| format != Format::JsonSr || !needs_schema);
-            match Some(logical).filter(|_| is_readable) {
+            match is_readable.then_some(logical) {
                 Some(Logical::Date) => SqlType::Date,
                 Some(Logical::Time { .. }) => SqlType::Time,
                 Some(Logical::Timestamp { .. } | Logical::Instant { .. }) => SqlType::Timestamp,

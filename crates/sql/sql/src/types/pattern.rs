@@ -2,7 +2,7 @@
 
 use jiff::civil::{Date, DateTime, Time};
 use jiff::tz::{Offset, TimeZone};
-use jiff::{Timestamp, Zoned};
+use jiff::{Timestamp, ZonedDateTime};
 use ottla_java::pattern::{DAYS, MONTHS, PatternError, Piece, Syntax};
 
 /// A parsed pattern.
@@ -71,7 +71,7 @@ impl Pattern {
 
     /// Formats a timestamp in a time zone.
     pub(crate) fn format(&self, milliseconds: i64, zone: &TimeZone) -> Option<String> {
-        let time = Timestamp::from_millisecond(milliseconds).ok()?.to_zoned(zone.clone());
+        let time = Timestamp::from_millisecond(milliseconds).ok()?.to_zoned_datetime(zone.clone());
         let mut text = String::new();
         write(&self.pieces, &time, &mut text);
         Some(text)
@@ -96,7 +96,7 @@ impl Pattern {
 }
 
 /// Writes optional sections, too: a timestamp has all fields.
-fn write(pieces: &[Piece], time: &Zoned, text: &mut String) {
+fn write(pieces: &[Piece], time: &ZonedDateTime, text: &mut String) {
     for piece in pieces {
         match piece {
             Piece::Text(literal) => text.push_str(literal),
@@ -106,7 +106,7 @@ fn write(pieces: &[Piece], time: &Zoned, text: &mut String) {
     }
 }
 
-fn field(time: &Zoned, letter: char, count: usize) -> String {
+fn field(time: &ZonedDateTime, letter: char, count: usize) -> String {
     let number = |number: i64| format!("{number:0count$}");
     let hour = i64::from(time.hour());
     let quarter = (time.month() - 1) / 3;
@@ -143,7 +143,7 @@ fn field(time: &Zoned, letter: char, count: usize) -> String {
     }
 }
 
-fn nanosecond_of_day(time: &Zoned) -> i64 {
+fn nanosecond_of_day(time: &ZonedDateTime) -> i64 {
     let seconds = (i64::from(time.hour()) * 60 + i64::from(time.minute())) * 60 + i64::from(time.second());
     seconds * 1_000_000_000 + i64::from(time.subsec_nanosecond())
 }
@@ -183,7 +183,7 @@ impl Fields {
             rest = match piece {
                 Piece::Text(literal) => {
                     let (start, after) = rest.split_at_checked(literal.len())?;
-                    Some(after).filter(|_| start.to_lowercase() == literal.to_lowercase())?
+                    (start.to_lowercase() == literal.to_lowercase()).then_some(after)?
                 }
                 Piece::Field(letter, count) => {
                     // The length is fixed if another field follows directly.
@@ -290,7 +290,8 @@ impl Fields {
         };
         let hour = self.hour + if self.is_afternoon == Some(true) && self.hour < 12 { 12 } else { 0 };
         let time = Time::new(hour, self.minute, self.second, self.nanosecond).ok()?;
-        let time = DateTime::from_parts(date, time).to_zoned(self.zone.unwrap_or_else(|| zone.clone()));
+        let time =
+            DateTime::from_parts(date, time).to_zoned_datetime(self.zone.unwrap_or_else(|| zone.clone()));
         Some(time.ok()?.timestamp().as_millisecond())
     }
 }

@@ -33,7 +33,7 @@ pub(crate) fn time_text(milliseconds: i32) -> Option<String> {
 
 /// `2020-01-31T10:05:30.000`, in UTC.
 pub fn timestamp_text(milliseconds: i64) -> Option<String> {
-    let time = Timestamp::from_millisecond(milliseconds).ok()?.to_zoned(TimeZone::UTC).datetime();
+    let time = Timestamp::from_millisecond(milliseconds).ok()?.to_zoned_datetime(TimeZone::UTC).datetime();
     Some(format!(
         "{}T{:02}:{:02}:{:02}.{:03}",
         time.date(),

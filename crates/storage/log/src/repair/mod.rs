@@ -289,7 +289,7 @@ impl<'a> Repair<'a> {
         let last_sparse = parts.iter().rfind(|part| !part.is_dense).map(|part| part.offsets.start);
         let is_dirty = self.options.clean_to.is_some_and(|clean_to| clean_to <= start);
 
-        let before = Some(start..first.offsets.start).filter(|_| last_sparse.is_some() || is_dirty);
+        let before = (last_sparse.is_some() || is_dirty).then_some(start..first.offsets.start);
         let behind = self.cleaned_end().max(last_sparse).map(|end| first.offsets.end..end);
         let ranges: Vec<_> = before.into_iter().chain(behind).filter(|offsets| !offsets.is_empty()).collect();
         for offsets in &ranges {

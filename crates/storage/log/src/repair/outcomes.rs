@@ -130,7 +130,7 @@ pub(super) fn decide(
         } else {
             let end = transaction.next_marker.map_or(log_end, |marker| marker.offset + 1);
             outcomes.lost.end = outcomes.lost.end.max(end);
-            outcomes.late_aborts.extend(Some(*transaction).filter(|_| result == TransactionResult::Abort));
+            outcomes.late_aborts.extend((result == TransactionResult::Abort).then_some(*transaction));
             true
         };
 

@@ -16,14 +16,14 @@ use crate::{clients, http};
 pub(super) const JS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/js/cloud");
 
 const MODULES: &[&str] =
-    &["@grpc/grpc-js@1.14.7", "@grpc/proto-loader@0.8.1", "avro-js@1.12.2", "underscore@1.13.8"];
+    &["@grpc/grpc-js@1.14.7", "@grpc/proto-loader@0.8.1", "avro-js@1.12.2", "underscore@1.13.9"];
 
 pub(super) const SALESFORCE_CLIENT: &str = "salesforce-pubsub-api-client@5.5.2";
 
 /// Packages of which only the definitions of protocols are used, each with its folder. What they depend on has 150 MB.
 const DEFINITIONS: [(&str, &str); 3] = [
-    ("pubsub", "@google-cloud/pubsub@6.5.2"),
-    ("google-gax", "google-gax@6.18.1"),
+    ("pubsub", "@google-cloud/pubsub@6.5.4"),
+    ("google-gax", "google-gax@6.18.2"),
     ("salesforce-pubsub-api-client", SALESFORCE_CLIENT),
 ];
 

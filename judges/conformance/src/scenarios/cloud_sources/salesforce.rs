@@ -173,7 +173,7 @@ pub(super) fn check_mistakes(site: &Site<'_>) -> anyhow::Result<()> {
 pub(super) fn check_mock(site: &Site<'_>) -> anyhow::Result<()> {
     let modules = clients::node_modules(
         &site.bed.work().join("salesforce-client"),
-        &[SALESFORCE_CLIENT, "underscore@1.13.8"],
+        &[SALESFORCE_CLIENT, "underscore@1.13.9"],
     )?;
     let mut node = Command::new("node");
     node.env("NODE_PATH", modules).env("NODE_EXTRA_CA_CERTS", site.mock.dir.join("ca.pem"));

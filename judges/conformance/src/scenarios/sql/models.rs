@@ -23,7 +23,7 @@ use crate::test_bed::TestBed;
 const KEY: &str = "made-up-key";
 
 /// The vendors' own clients, which read the responses of our server with their APIs.
-const VENDORS: &str = "openai==3.74.1\nanthropic==2.25.0\ngoogle-genai==3.12.0\n";
+const VENDORS: &str = "openai==3.80.0\nanthropic==2.25.0\ngoogle-genai==3.12.0\n";
 
 /// What happens to the first requests.
 const SCRIPT: &str = r#"[{"status": 429, "wait": 1}, {}, {"status": 529}, {"cut": true}, {}, {}, {"status": 500}, {"cut": true}]"#;

@@ -7,7 +7,7 @@ mod table;
 
 use std::time::Duration;
 
-use jiff::Zoned;
+use jiff::ZonedDateTime;
 use ottla_cli_frame::schemas::Decoder;
 use ottla_cli_frame::{
     Arguments, BOOTSTRAP_SERVER, COMMAND_CONFIG, ClientProperties, Console, Operand, OptionSpec, Run,
@@ -144,7 +144,7 @@ const POLL_TIMEOUT: Duration = Duration::from_millis(200);
 
 async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {
     let start = arguments.value(&FROM)?.unwrap_or_default();
-    let start = Start::parse(start, &Zoned::now()).map_err(Stop::Usage)?;
+    let start = Start::parse(start, &ZonedDateTime::now()).map_err(Stop::Usage)?;
     // After the end come only new records.
     let follows = arguments.has(&FOLLOW) || start == Start::End;
     let mut printer = Printer::new(arguments, follows, console)?;
@@ -155,7 +155,7 @@ async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Sto
                     .to_owned(),
             ));
         }
-        let now = Zoned::now();
+        let now = ZonedDateTime::now();
         let until_ms = start::parse_until(until, start, &now).map_err(Stop::Usage)?;
         if let Some(remark) = start::remark("Until", until_ms, until, &now) {
             writeln!(console.err()?, "{remark}")?;
@@ -247,7 +247,7 @@ async fn read(
     let open_ends = ends_with_open_transactions(&admin, &partitions).await;
     let last = ends.values().chain(open_ends.values()).max().copied().unwrap_or(Offset(0));
     let start = start.within(topic, last).map_err(Stop::Message)?;
-    if let Some(remark) = start.remark(arguments.value(&FROM)?.unwrap_or_default(), &Zoned::now()) {
+    if let Some(remark) = start.remark(arguments.value(&FROM)?.unwrap_or_default(), &ZonedDateTime::now()) {
         writeln!(console.err()?, "{remark}")?;
     }
     if let (Some(times), Start::Time(from_ms)) = (&mut printer.times, start) {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use jiff::{Timestamp, Zoned};
+use jiff::{Timestamp, ZonedDateTime};
 use ottla_cli_frame::times::{EXAMPLES, has_open_zone, in_both_zones, parse_time};
 use ottla_client::TopicPartition;
 use ottla_client::consumer::{Consumer, ConsumerError};
@@ -28,7 +28,7 @@ pub(super) enum Start {
 }
 
 impl Start {
-    pub(super) fn parse(text: &str, now: &Zoned) -> Result<Self, String> {
+    pub(super) fn parse(text: &str, now: &ZonedDateTime) -> Result<Self, String> {
         if let Ok(offset) = text.parse::<i64>() {
             return Ok(if text.starts_with('-') {
                 Self::Last(offset.saturating_neg())
@@ -52,7 +52,7 @@ impl Start {
     }
 
     /// A hint if the text names no time zone, or if the time lies in the future.
-    pub(super) fn remark(self, text: &str, now: &Zoned) -> Option<String> {
+    pub(super) fn remark(self, text: &str, now: &ZonedDateTime) -> Option<String> {
         let Self::Time(time_ms) = self else { return None };
         remark("From", time_ms, text, now)
     }
@@ -108,7 +108,7 @@ impl Start {
 }
 
 /// The time of `--until` in milliseconds since the epoch.
-pub(super) fn parse_until(text: &str, start: Start, now: &Zoned) -> Result<i64, String> {
+pub(super) fn parse_until(text: &str, start: Start, now: &ZonedDateTime) -> Result<i64, String> {
     let time = match text.parse::<i64>() {
         Ok(number) => Timestamp::from_millisecond(number).ok().filter(|_| number >= MILLISECONDS_MIN),
         Err(_) => parse_time(text, now),
@@ -127,7 +127,7 @@ pub(super) fn parse_until(text: &str, start: Start, now: &Zoned) -> Result<i64, 
 }
 
 /// A hint that starts with a word, if the text of a time names no time zone, or if the time lies in the future.
-pub(super) fn remark(word: &str, time_ms: i64, text: &str, now: &Zoned) -> Option<String> {
+pub(super) fn remark(word: &str, time_ms: i64, text: &str, now: &ZonedDateTime) -> Option<String> {
     let time = Timestamp::from_millisecond(time_ms).ok()?;
     let says_more = has_open_zone(text) || time > now.timestamp();
     says_more.then(|| format!("{word} {}.", in_both_zones(time, now.time_zone(), now)))

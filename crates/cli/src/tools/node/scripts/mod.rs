@@ -191,7 +191,10 @@ mod tests {
             let console = Console::new(&mut out, &mut err);
             let mut console = console.with_binary(PathBuf::from("/usr/bin/ottla"));
             let arguments = ["scripts".into(), target.clone().into_os_string()];
-            crate::run(OsStr::new("ottla"), arguments, &mut console);
+            assert_eq!(
+                crate::run(OsStr::new("ottla"), arguments, &mut console),
+                std::process::ExitCode::SUCCESS
+            );
             assert_eq!(String::from_utf8(err).unwrap(), "");
             String::from_utf8(out).unwrap()
         };
@@ -217,7 +220,7 @@ mod tests {
         let console = Console::new(&mut out, &mut err);
         let mut console = console.with_binary(PathBuf::from("/usr/bin/ottla"));
         let arguments = ["scripts".into(), directory.path().as_os_str().to_owned()];
-        crate::run(OsStr::new("ottla"), arguments, &mut console);
+        assert_eq!(crate::run(OsStr::new("ottla"), arguments, &mut console), std::process::ExitCode::FAILURE);
         assert!(String::from_utf8(err).unwrap().contains("kafka-topics.sh is not one of Ottla's scripts"));
         assert_eq!(fs::read_to_string(script).unwrap(), "exec kafka-run-class.sh");
         assert_eq!(fs::read_dir(directory.path()).unwrap().count(), 1);

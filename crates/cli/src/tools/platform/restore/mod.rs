@@ -13,7 +13,7 @@ use std::collections::BTreeSet;
 use std::time::Instant;
 
 use anyhow::anyhow;
-use jiff::{Timestamp, Zoned};
+use jiff::{Timestamp, ZonedDateTime};
 use ottla_backup::restore::{Ends, Moment, Plan, PlannedTopic, Sender, has_definitions};
 use ottla_backup::{Backup, BackupError, orders_of};
 use ottla_cli_frame::times::{EXAMPLES, parse_time};
@@ -352,7 +352,7 @@ fn moment(arguments: &Arguments) -> Result<Moment, Stop> {
     match (arguments.value(&UNTIL)?, arguments.long(&RUN)?) {
         (None, None) => Ok(Moment::Latest),
         (None, Some(run)) => Ok(Moment::Run(run)),
-        (Some(text), None) => match parse_time(text, &Zoned::now()) {
+        (Some(text), None) => match parse_time(text, &ZonedDateTime::now()) {
             Some(time) => Ok(Moment::Until(time.as_millisecond())),
             None => Err(Stop::Usage(format!(
                 "--until {text} is not a valid time; use a value such as {EXAMPLES}."

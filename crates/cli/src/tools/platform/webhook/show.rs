@@ -1,6 +1,6 @@
 //! Lists webhooks, and shows one with its last events and refusals.
 
-use jiff::{Timestamp, Zoned};
+use jiff::{Timestamp, ZonedDateTime};
 use ottla_cli_frame::{Arguments, Column, Console, Stop, write_columns};
 use ottla_gateway::webhook::{Place, Proof, Settings, TopicState};
 use serde_json::{Value, json};
@@ -146,7 +146,7 @@ pub(super) fn url_of(settings: &Settings, state: &TopicState) -> Option<String> 
 
 /// A local time.
 pub(super) fn time(at_ms: i64) -> String {
-    let zone = Zoned::now().time_zone().clone();
-    let time = Timestamp::from_millisecond(at_ms).map(|time| time.to_zoned(zone));
+    let zone = ZonedDateTime::now().time_zone().clone();
+    let time = Timestamp::from_millisecond(at_ms).map(|time| time.to_zoned_datetime(zone));
     time.map_or_else(|_| NONE.to_owned(), |time| time.strftime("%Y-%m-%d %H:%M:%S").to_string())
 }

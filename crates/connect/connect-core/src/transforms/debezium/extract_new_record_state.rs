@@ -240,7 +240,7 @@ impl Transform for ExtractNewRecordState {
     fn apply(&self, mut record: Record, at: At) -> Outcome<Option<Record>> {
         if record.value.value.is_null() {
             add_headers(&self.headers, None, &mut record.headers);
-            return Ok(Some(record).filter(|_| self.mode == Mode::RewriteWithTombstone));
+            return Ok((self.mode == Mode::RewriteWithTombstone).then_some(record));
         }
         if envelope(&record.value).is_none() {
             if has_parts_of_change(&record.value.value) {

@@ -277,7 +277,7 @@ impl Writing {
                     let topics = if is_replaceable { usize::MAX } else { topic_count(consumer) };
                     if topics <= 1 && matches!(error, TaskError::Again { .. }) {
                         // With this, the task is RESTARTING at its first failure.
-                        self.topics.warnings.condition("waits", cause.clone());
+                        self.topics.warnings.condition("waits", cause);
                     }
                     if self.copies.holds.fail(&partition, offset, error, topics)? <= FAILURES_BEFORE_COPY
                         || !is_replaceable

@@ -150,7 +150,7 @@ pub(super) fn micros(text: &str, is_local: bool, zone: &TimeZone) -> Option<i64>
     if !is_local || *zone == TimeZone::UTC {
         return Some(micros);
     }
-    let clock = jiff::Timestamp::from_microsecond(micros).ok()?.to_zoned(TimeZone::UTC).datetime();
+    let clock = jiff::Timestamp::from_microsecond(micros).ok()?.to_zoned_datetime(TimeZone::UTC).datetime();
     Some(zone.to_timestamp(clock).ok()?.as_microsecond())
 }
 

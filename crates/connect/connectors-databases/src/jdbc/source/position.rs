@@ -89,7 +89,7 @@ fn literal(dialect: Dialect, micros: i64, is_local: bool, zone: &TimeZone) -> St
     let zone = if is_local { zone.clone() } else { TimeZone::UTC };
     let form =
         if dialect == Dialect::Postgres { "'%Y-%m-%d %H:%M:%S.%6f%:z'" } else { "'%Y-%m-%d %H:%M:%S.%6f'" };
-    moment.to_zoned(zone).strftime(form).to_string()
+    moment.to_zoned_datetime(zone).strftime(form).to_string()
 }
 
 #[cfg(test)]

@@ -351,7 +351,7 @@ fn copy_replaces_missing_log() {
         assert_eq!(ask_to_move(&rig, "/data/c"), ErrorCode::None);
         run_due_steps(&rig);
         // After the restart /data/c is the second directory, and the id of the third is unknown.
-        let again = Rig::on(rig.disk.kill(), rig.clock.clone(), &CONFIG.replace("/data/a,", ""));
+        let again = Rig::on(rig.disk.kill(), rig.clock, &CONFIG.replace("/data/a,", ""));
         assign(&again, assigned);
         again.partitions().set_strays_aside();
         assert_eq!((home(&again), end(&again)), (directory_id(1), Offset(9)), "assigned to {assigned}");

@@ -50,7 +50,7 @@ pub(super) fn moved(
 
 fn add(mut time: i64, months: i32, milliseconds: i64) -> Option<i64> {
     if months != 0 {
-        let zoned = Timestamp::from_millisecond(time).ok()?.to_zoned(TimeZone::UTC);
+        let zoned = Timestamp::from_millisecond(time).ok()?.to_zoned_datetime(TimeZone::UTC);
         time = zoned.checked_add(Span::new().try_months(months).ok()?).ok()?.timestamp().as_millisecond();
     }
     time.checked_add(milliseconds)

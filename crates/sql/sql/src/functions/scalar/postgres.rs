@@ -2,7 +2,7 @@
 
 use jiff::civil::{Date, Time};
 use jiff::tz::TimeZone;
-use jiff::{Timestamp, ToSpan as _, Zoned};
+use jiff::{Timestamp, ToSpan as _, ZonedDateTime};
 
 use super::super::{Call, Fault, Function};
 use crate::types::{Value, time_zone};
@@ -69,7 +69,7 @@ impl TimeField {
 }
 
 /// The time in the second argument, in the time zone of the third or in UTC.
-fn zoned(values: &[Value]) -> Result<Zoned, Fault> {
+fn zoned(values: &[Value]) -> Result<ZonedDateTime, Fault> {
     let milliseconds = match values[1] {
         Value::Timestamp(time) | Value::Bigint(time) => time,
         Value::Date(days) => i64::from(days) * 86_400_000,
@@ -77,14 +77,14 @@ fn zoned(values: &[Value]) -> Result<Zoned, Fault> {
     };
     let zone = values.get(2).and_then(Value::as_text).map_or(Some(TimeZone::UTC), time_zone);
     let zone = zone.ok_or_else(|| Fault::new("the time zone is unknown"))?;
-    Ok(Timestamp::from_millisecond(milliseconds).map_err(fault)?.to_zoned(zone))
+    Ok(Timestamp::from_millisecond(milliseconds).map_err(fault)?.to_zoned_datetime(zone))
 }
 
 fn fault(error: jiff::Error) -> Fault {
     Fault::new(error.to_string())
 }
 
-fn truncated(time: &Zoned, unit: TimeField) -> Result<i64, jiff::Error> {
+fn truncated(time: &ZonedDateTime, unit: TimeField) -> Result<i64, jiff::Error> {
     let date = time.date();
     let first_day = match unit {
         TimeField::Day => date,
@@ -106,12 +106,12 @@ fn truncated(time: &Zoned, unit: TimeField) -> Result<i64, jiff::Error> {
     };
     Ok(first_day
         .to_datetime(Time::midnight())
-        .to_zoned(time.time_zone().clone())?
+        .to_zoned_datetime(time.time_zone().clone())?
         .timestamp()
         .as_millisecond())
 }
 
-fn part(time: &Zoned, field: TimeField) -> f64 {
+fn part(time: &ZonedDateTime, field: TimeField) -> f64 {
     match field {
         TimeField::Second => {
             f64::from(i32::from(time.second()) * 1000 + i32::from(time.millisecond())) / 1000.0

@@ -158,7 +158,7 @@ mod tests {
             call(values).unwrap()
         };
         let pattern = Value::text("yyyy-MM-dd HH:mm");
-        let expected = jiff::Timestamp::UNIX_EPOCH.to_zoned(TimeZone::system());
+        let expected = jiff::Timestamp::UNIX_EPOCH.to_zoned_datetime(TimeZone::system());
         let text = call("TIMESTAMPTOSTRING", &[Value::Bigint(0), pattern.clone()]);
         assert_eq!(text, Value::text(expected.strftime("%Y-%m-%d %H:%M").to_string()));
         assert_eq!(call("STRINGTOTIMESTAMP", &[text, pattern]), Value::Bigint(0));

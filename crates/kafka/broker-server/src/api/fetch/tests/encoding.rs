@@ -47,7 +47,7 @@ fn response_is_encoded_as_by_codec() {
 
         let response = FetchResponse {
             session_id: if version < 7 { 0 } else { 77 },
-            node_endpoints: endpoints.clone(),
+            node_endpoints: endpoints,
             responses: vec![
                 topic_response(version, &partitions[..2]),
                 topic_response(version, &partitions[2..3]),

@@ -47,7 +47,7 @@ pub(super) async fn keep_measuring(
     worker: &ConnectMetrics,
 ) -> Infallible {
     if !node.config().process_roles.broker {
-        return pending().await;
+        pending::<Infallible>().await;
     }
     let (result, last_result) = watch::channel(Vec::new());
     let scrapes = Arc::new(Notify::new());
