@@ -45,3 +45,22 @@ fn mirror_replaces_an_empty_topic() {
     old.produce("orders", "a=tea\n");
     assert_eq!(new.run("consume orders --raw --follow --count 1"), "tea\n");
 }
+
+#[test]
+fn mirror_creates_no_local_topics_for_a_source_table() {
+    let [old, new] = [(); 2].map(|()| Node::start(&[]));
+    old.run("topics --create --topic prices");
+    old.sql("CREATE STREAM quotes (total INT) WITH (kafka_topic = 'prices', value_format = 'json');");
+    new.run(&format!("mirror start old --from {} --yes", old.address("Clients")));
+    let commands = "consume _confluent-ksql-default__command_topic --raw --follow --count";
+    new.run(&format!("{commands} 1"));
+    new.sql("SHOW STREAMS;");
+
+    old.sql("CREATE SOURCE TABLE prices (item STRING PRIMARY KEY, total INT) WITH (kafka_topic = 'prices', value_format = 'json');");
+    new.run(&format!("{commands} 2"));
+    assert!(new.sql("SHOW TABLES;").contains("PRICES"));
+
+    let topics = new.run("topics --list --exclude-internal");
+    let mirrored = new.run("mirror status");
+    assert!(topics.lines().all(|topic| mirrored.contains(topic)), "{topics}{mirrored}");
+}

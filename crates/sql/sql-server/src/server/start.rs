@@ -7,7 +7,7 @@ use ottla_client::admin::{DescribeTopicsOptions, NewTopic, OffsetSpec, TopicSele
 use ottla_client::{Admin, ClientError, OffsetAndMetadata, TopicPartition};
 use ottla_record::Offset;
 use ottla_residency::{PLACEMENT, Region};
-use ottla_service::{Caller, Regions, ResourceType, ServiceResource};
+use ottla_service::{Caller, Regions, ResourceType, ServiceResource, mirrored_topics};
 use ottla_sql::parser::ast::{SourceKind, Statement};
 use ottla_sql::parser::{Result, StatementError};
 use ottla_sql::plan::{
@@ -429,10 +429,25 @@ pub(super) async fn start_source_table(
         view: None,
     };
     // Not before the command is written, as for other queries, since the commands of earlier releases have no topics.
-    if let Err(error) = query.create_topics(engine, &command.owner()).await {
+    let created = async {
+        match is_mirror(engine).await? {
+            // A local topic would keep the mirror from copying the table's state.
+            true => Ok(()),
+            false => query.create_topics(engine, &command.owner()).await.map(drop),
+        }
+    };
+    if let Err(error) = Box::pin(created).await {
         tracing::warn!(%error, query = query.id, "cannot create the topics of a source table");
     }
     run(engine, command, query).await
+}
+
+/// Whether the commands are those of another cluster.
+async fn is_mirror(engine: &Engine) -> std::result::Result<bool, ApiError> {
+    let topics = mirrored_topics(engine.admin()).await;
+    let topics = topics.map_err(|error| ApiError::of_kafka("list the mirrored topics", &error))?;
+    let command_topic = engine.config().command_topic();
+    Ok(topics.iter().any(|topic| topic.name == command_topic && !topic.is_restored()))
 }
 
 /// A name with only those characters that the name of a topic may have.
