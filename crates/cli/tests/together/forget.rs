@@ -133,6 +133,59 @@ fn restore_from_before_an_erasure_rebuilds_the_views() {
 }
 
 #[test]
+fn restore_from_before_an_erasure_leaves_other_views_alone() {
+    let old = node_with_view();
+    let new = Node::start(&[]);
+    old.run("topics --create --topic stock");
+    old.produce("stock", &format!("a={}\n", json!({ "item": "tea" })));
+    query(&old, "create materialized view items as select item, count(*) as n from stock group by 1");
+    query(&old, "refresh materialized view items");
+
+    new.run(&earlier_run(&old));
+
+    assert!(mails(&new).contains("joe=1"));
+    let [before, after] = [&old, &new].map(|node| node.run("consume items --json"));
+    assert_eq!(after, before);
+}
+
+#[test]
+fn restore_names_the_view_that_it_cannot_rebuild_and_rebuilds_the_others() {
+    let old = node_with_view();
+    let new = Node::start(&[]);
+    old.run("topics --create --topic visits");
+    old.produce("visits", &format!("a={}\nb={}\n", json!({ "mail": ANN }), json!({ "mail": "joe" })));
+    query(&old, "create materialized view guests as select mail, count(*) as n from visits group by 1");
+    query(&old, "refresh materialized view guests");
+    let expired = json!({ "partitions": [{ "topic": "visits", "partition": 0, "offset": 1 }], "version": 1 });
+    fs::write(old.directory().join("expired.json"), expired.to_string()).unwrap();
+    old.run("delete-records --offset-json-file expired.json");
+    old.run("backup backup");
+    forget(&old, "people|visits");
+    old.run("backup backup");
+
+    let restored =
+        new.ask(&format!("restore {} --run 1 --yes", old.directory().join("backup").display()), "");
+
+    assert!(restored.err.contains("the view guests ("), "{restored:?}");
+    assert!(!new.consume("guests").contains(ANN));
+    let rows = mails(&new);
+    assert!(rows.contains("joe=1") && !rows.contains(ANN), "{rows}");
+}
+
+#[test]
+fn restore_without_the_source_of_a_view_rebuilds_it() {
+    let old = node_with_view();
+    let new = Node::start(&[]);
+    let restore = earlier_run(&old);
+    new.run(&format!("{restore} --topics people"));
+
+    new.run(&format!("{restore} --topics _confluent-ksql-.*|mails"));
+
+    let rows = mails(&new);
+    assert!(rows.contains("joe=1") && !rows.contains(ANN), "{rows}");
+}
+
+#[test]
 fn second_erasure_reaches_the_view_that_the_first_has_missed() {
     let node = node_with_view();
     let (registry, connect) = (node.address("Registry"), node.address("Connect"));

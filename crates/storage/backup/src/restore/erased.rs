@@ -17,6 +17,18 @@ use super::{Plan, PlannedTopic, Span, has_definitions};
 /// How the names of the SQL server's own topics begin.
 const SQL_PREFIX: &str = "_confluent-ksql-";
 
+/// What precedes the name of a view in the names of its internal topics.
+const VIEW_MARK: &str = "query_MV_";
+
+/// The materialized views that a restore brings back from before an erasure.
+#[derive(Debug, PartialEq, Eq)]
+pub struct OutdatedViews {
+    /// The restored topics that a later order has erased in. Their readers are outdated.
+    pub topics: BTreeSet<String>,
+    /// Those of them that are views. They have lost their rows.
+    pub views: BTreeSet<String>,
+}
+
 /// The records of an order in a restored partition.
 struct Part<'a> {
     topic: &'a PlannedTopic,
@@ -48,6 +60,15 @@ fn query_of(topic: &str) -> Option<&str> {
     // The names of the table and of the store may have dashes, too.
     let mut starts = rest.match_indices('-').map(|(end, _)| &rest[..end]);
     Some(starts.find(|id| id.ends_with(|last: char| last.is_ascii_digit())).unwrap_or(rest))
+}
+
+/// The id of a build is the name of its view and eight hexadecimal digits.
+fn belongs_to_view(topic: &str, view: &str) -> bool {
+    let build = || {
+        let (_, rest) = topic.strip_prefix(SQL_PREFIX)?.split_once(VIEW_MARK)?;
+        Some(rest.strip_prefix(view)?.strip_prefix('_')?.split_once('-')?.0)
+    };
+    build().is_some_and(|build| build.len() == 8 && build.bytes().all(|byte| byte.is_ascii_hexdigit()))
 }
 
 impl Plan {
@@ -119,7 +140,8 @@ impl Plan {
             offsets.runs().iter().any(is_restored)
         };
         let parts = later.flat_map(|(_, parts)| parts).filter(loses_rows);
-        let queries: BTreeSet<&str> = parts.filter_map(|part| query_of(&part.topic.new_name)).collect();
+        let changelogs = parts.map(|part| &part.topic.new_name).filter(|name| !name.contains(VIEW_MARK));
+        let queries: BTreeSet<&str> = changelogs.filter_map(|name| query_of(name)).collect();
         (!queries.is_empty()).then(|| {
             format!(
                 "ottla forget has erased rows in the state of queries after this restore point. The \
@@ -131,18 +153,23 @@ impl Plan {
         })
     }
 
-    /// The topics that materialized views may read, if the plan restores such views to a moment before an erasure.
-    pub fn sources_of_outdated_views(&self) -> Option<Vec<String>> {
-        let names = || {
-            self.topics.iter().filter(|topic| topic.name == topic.new_name).map(|topic| topic.name.as_str())
-        };
-        let has_views = names().any(|name| name.starts_with(SQL_PREFIX) && name.contains("query_MV_"))
+    /// What to rebuild, if the plan restores materialized views to a moment before an erasure.
+    pub fn outdated_views(&self) -> Option<OutdatedViews> {
+        let is_own = |topic: &&PlannedTopic| topic.name == topic.new_name;
+        let names = || self.topics.iter().filter(is_own).map(|topic| topic.name.as_str());
+        let has_views = names().any(|name| name.starts_with(SQL_PREFIX) && name.contains(VIEW_MARK))
             && names().any(|name| name.starts_with(SQL_PREFIX) && has_definitions(name));
-        let is_outdated =
-            self.parts().iter().any(|(order, parts)| order.time.0 > self.time_ms && !parts.is_empty());
 
-        let sources = names().filter(|name| !is_internal(name) && !name.starts_with(SQL_PREFIX));
-        (has_views && is_outdated).then(|| sources.map(str::to_owned).collect())
+        let later = self.parts().into_iter().filter(|(order, _)| order.time.0 > self.time_ms);
+        let erased = later.flat_map(|(_, parts)| parts).map(|part| part.topic).filter(is_own);
+        let topics: BTreeSet<String> = erased
+            .map(|topic| topic.name.to_string())
+            .filter(|name| !is_internal(name) && !name.starts_with(SQL_PREFIX))
+            .collect();
+
+        let is_view = |topic: &&String| names().any(|name| belongs_to_view(name, topic));
+        let views = topics.iter().filter(is_view).cloned().collect();
+        (has_views && !topics.is_empty()).then_some(OutdatedViews { topics, views })
     }
 
     /// The orders that the new cluster must get, for its receipts and for later copies. `ids` are those of the restored topics, and

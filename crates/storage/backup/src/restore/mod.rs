@@ -25,6 +25,7 @@ use ottla_wire::{KafkaString, Uuid};
 
 use crate::manifest::{Config, Group, Manifest, Partition, Piece, Topic, run_of};
 use crate::{Backup, BackupError, OFFSETS_TOPIC};
+pub use erased::OutdatedViews;
 use groups::GroupOffsets;
 pub use room::{Disks, Paced, Shortage};
 pub use schemas::SchemaIds;

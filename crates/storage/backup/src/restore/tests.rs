@@ -458,9 +458,19 @@ async fn later_order_outdates_only_views_that_are_restored_with_their_definition
     let recorder = three_records().await;
     let changelog = "_confluent-ksql-default_query_MV_sums_0123abcd-changelog";
     let commands = "_confluent-ksql-default__command_topic";
+    let of_a = "_confluent-ksql-default_query_MV_a_0123abcd-changelog";
+    let of_a_b = "_confluent-ksql-default_query_MV_a_b_0123abcd-changelog";
+    let outdated = |view: Option<&str>| {
+        Some(OutdatedViews {
+            topics: ["a".to_owned()].into(),
+            views: view.into_iter().map(str::to_owned).collect(),
+        })
+    };
 
     for (others, time, expected) in [
-        (&[changelog, commands][..], 15, Some(vec!["a".to_owned()])),
+        (&[changelog, commands, "untouched"][..], 15, outdated(None)),
+        (&[of_a, commands], 15, outdated(Some("a"))),
+        (&[of_a_b, commands], 15, outdated(None)),
         (&[changelog, commands], 5, None),
         (&[changelog], 15, None),
         (&[commands], 15, None),
@@ -474,7 +484,7 @@ async fn later_order_outdates_only_views_that_are_restored_with_their_definition
 
         plan.add_orders(vec![Order { time: Timestamp(time), ..order_in(FIRST_ID, &[(1, 2)]) }]);
 
-        assert_eq!(plan.sources_of_outdated_views(), expected, "{others:?} {time}");
+        assert_eq!(plan.outdated_views(), expected, "{others:?} {time}");
     }
 }
 

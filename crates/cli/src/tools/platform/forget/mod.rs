@@ -202,6 +202,12 @@ async fn forget(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), 
         let hint = "Nothing matches. Check the spelling of topics and paths; the items of a list need [*], as in items[*].id=42.";
         writeln!(console.err()?, "{hint}")?;
     }
+    if preview["hasOutdatedViews"] == true {
+        writeln!(
+            console.out(),
+            "Materialized views may have missed an earlier erasure, so they will be rebuilt."
+        )?;
+    }
     if order.partitions.is_empty() {
         // The receipt needs an order, even if only the queries have the person.
         let is_erasable = |topic: &&TopicDescription| {

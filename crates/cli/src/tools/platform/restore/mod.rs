@@ -176,6 +176,8 @@ async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Sto
     }
     plan.warnings.extend(plan.erasure_warning());
     plan.warnings.extend(plan.state_warning());
+    let outdated_views = plan.outdated_views();
+    plan.warnings.extend(outdated_views.as_ref().map(super::forget::restored_views::warning));
     if !parts.offsets {
         plan.groups.clear();
     }
@@ -198,8 +200,8 @@ async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Sto
         other => other?,
     };
     notes.iter().try_for_each(|note| writeln!(console.out(), "Note: {note}"))?;
-    if let Some(topics) = plan.sources_of_outdated_views() {
-        Box::pin(super::forget::restored_views::rebuild(arguments, &target.mirror.admin, &topics, console))
+    if let Some(views) = outdated_views {
+        Box::pin(super::forget::restored_views::rebuild(arguments, &target.mirror.admin, &views, console))
             .await?;
     }
     describe_ends(&plan, moment, console)?;

@@ -90,16 +90,20 @@ impl Lineage {
         drop((running, catalogue));
         let mut lineage = Self::new(queries, request, |topic| rights.may_erase(topic));
         lineage.note_ended(&ended, &request.topics);
-        lineage.add_views(engine, rights, &request.topics);
+        lineage.add_views(engine, rights, request);
         lineage
     }
 
-    fn add_views(&mut self, engine: &Engine, rights: &Rights, named: &BTreeSet<String>) {
+    fn add_views(&mut self, engine: &Engine, rights: &Rights, request: &Request) {
+        let named = &request.topics;
         let is_reached = |topic: &str| {
             named.contains(topic) && rights.may_erase(topic)
                 || self.results.get(topic).is_some_and(|trace| trace.is_reached)
         };
-        let (reached, running) = (engine.views.readers(&is_reached), engine.running.lock());
+        let reached = engine.views.with_readers(&|view| {
+            view.topics().any(is_reached) || request.is_restore && named.contains(view.name())
+        });
+        let running = engine.running.lock();
         for view in engine.views.all() {
             let of_builds = view.builds().filter_map(|build| running.get(&build.id));
             self.claimed.extend(
@@ -334,7 +338,12 @@ pub(super) mod tests {
         };
         let topics = named.iter().map(|topic| (*topic).to_owned()).collect();
         let search = Search::Field(vec![PathStep::Name("id".to_owned())], Wanted::new("42"));
-        let request = Request { search, topics, found: [((found.to_owned(), 0), Offsets::default())].into() };
+        let request = Request {
+            search,
+            topics,
+            found: [((found.to_owned(), 0), Offsets::default())].into(),
+            is_restore: false,
+        };
         Lineage::new((2..STATEMENTS.len()).rev().map(query).collect(), &request, |topic| {
             named.contains(&topic)
         })

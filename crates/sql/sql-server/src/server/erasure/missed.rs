@@ -9,21 +9,20 @@ use ottla_wire::Uuid;
 use super::holds::Erasure;
 use super::lineage::{Lineage, view_of};
 use crate::server::engine::Engine;
-use crate::server::error::ApiError;
 
 /// Whether a view of the lineage may have rows that an order has erased from the named topics, or lack rows in its own topic.
-pub(super) async fn has_missed_order(
+pub(super) async fn may_have_missed_order(
     engine: &Engine,
     lineage: &Lineage,
     named: &BTreeSet<String>,
-) -> Result<bool, ApiError> {
+) -> bool {
     if lineage.views.is_empty() {
-        return Ok(false);
+        return false;
     }
 
     let views: BTreeSet<&str> = lineage.views.iter().map(|view| view.name()).collect();
-    let orders = Survey::take(engine.admin(), None).await?.overviews();
-    Ok(!outdated_views(&orders, &engine.holds.all(), named, &views).is_empty())
+    let Ok(survey) = Survey::take(engine.admin(), None).await else { return true };
+    !outdated_views(&survey.overviews(), &engine.holds.all(), named, &views).is_empty()
 }
 
 /// The views that no erasure has rebuilt since the last order that the command topic lacks. The oldest order comes first.

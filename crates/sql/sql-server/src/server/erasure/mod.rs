@@ -69,6 +69,9 @@ struct Request {
     topics: BTreeSet<String>,
     /// The records that the tool has found in them.
     found: SourceOffsets,
+    /// Whether it repeats an erasure after a restore. The person is unknown then, so no state can be searched. A named view is
+    /// rebuilt even if its sources are not named.
+    is_restore: bool,
 }
 
 impl Request {
@@ -86,6 +89,7 @@ impl Request {
             search: Search::from_json(&body["search"]).ok_or_else(wrong)?,
             topics: texts(&body["topics"]).into_iter().collect(),
             found: items(&body["found"]).map(found_in).collect::<Option<_>>().ok_or_else(wrong)?,
+            is_restore: body["isRestore"] == true,
         })
     }
 }
@@ -98,12 +102,13 @@ fn texts(list: &Value) -> Vec<String> {
     items(list).filter_map(Value::as_str).map(str::to_owned).collect()
 }
 
-/// `/erasures/topics`: which of the named topics the tool must leave to this server, and the results that they reach.
+/// `/erasures/topics`: which of the named topics the tool must leave to this server, and the results and views that they reach.
 pub(super) async fn topics(engine: &Engine, rights: &Rights, body: &Value) -> Result<Value, ApiError> {
     engine.refresh().await;
     let lineage = Lineage::of(engine, rights, &Request::read(body)?);
     let results: Vec<&str> = lineage.queries.iter().map(|query| query.sink.topic.as_str()).collect();
-    Ok(json!({ "claimed": lineage.claimed, "results": results }))
+    let views: Vec<&str> = lineage.views.iter().map(|view| view.name()).collect();
+    Ok(json!({ "claimed": lineage.claimed, "results": results, "views": views }))
 }
 
 /// `/erasures/preview`: what an erasure would find now.
@@ -113,9 +118,11 @@ pub(super) async fn preview(engine: &Engine, rights: &Rights, body: &Value) -> R
     let findings = Findings::of(engine, &lineage, &request).await?;
     let is_shown = |topic: &str| !request.topics.contains(topic) || lineage.claimed.contains(topic);
     // No search finds these: records below a start offset, and local state after an erasure that has failed.
-    let has_remains = findings.topics.iter().any(|found| !found.offsets.is_empty())
-        || engine.holds.has_unfinished()
-        || missed::has_missed_order(engine, &lineage, &request.topics).await?;
+    let has_remains =
+        findings.topics.iter().any(|found| !found.offsets.is_empty()) || engine.holds.has_unfinished();
+    // Found records lead to a rebuild anyway.
+    let has_outdated_views = request.found.values().all(Offsets::is_empty)
+        && missed::may_have_missed_order(engine, &lineage, &request.topics).await;
     let topics = findings.topics.iter().filter(|found| found.records() > 0 && is_shown(&found.topic.name));
     let topics = topics.map(|found| json!({ "topic": &*found.topic.name, "records": found.records(), "keptRows": found.copies.len() }));
     let views = Box::pin(views::Plan::of(engine, &lineage, Subject::new(&request, rights))).await;
@@ -123,7 +130,8 @@ pub(super) async fn preview(engine: &Engine, rights: &Rights, body: &Value) -> R
         lineage.notes.iter().chain(&findings.notes).chain(&views.obstacles).chain(&views.notes).collect();
     Ok(json!({
         "topics": topics.collect::<Vec<_>>(), "queries": lineage.ids(), "notes": notes,
-        "hasRemains": has_remains || views.has_heirs(), "hasExpiredSources": views.has_heirs(),
+        "hasRemains": has_remains || has_outdated_views || views.has_heirs(),
+        "hasExpiredSources": views.has_heirs(), "hasOutdatedViews": has_outdated_views,
     }))
 }
 
@@ -150,9 +158,14 @@ pub(super) async fn erase(engine: &Arc<Engine>, rights: &Rights, body: &Value) -
         }
         sleep(POLL).await;
     }
-    let (engine, lineage) = (Arc::clone(engine), Lineage::of(engine, rights, &request));
+    let engine = Arc::clone(engine);
+    let mut lineage = Lineage::of(&engine, rights, &request);
     let principal = rights.caller().principal.to_string();
-    let views = Box::pin(views::Plan::of(&engine, &lineage, Subject::new(&request, rights))).await;
+    let mut views = Box::pin(views::Plan::of(&engine, &lineage, Subject::new(&request, rights))).await;
+    if request.is_restore {
+        views.leave_out_heirs(&mut lineage);
+    }
+
     let queries = lineage.ids().into_iter().filter(|id| !views.is_inherited(id)).collect();
     let erasure = Erasure { id, principal, queries, until: 0, report: None };
     // A connection that closes must not end it half way.

@@ -74,6 +74,15 @@ impl Plan {
         plan
     }
 
+    /// An heir would write the rows of an unknown person again.
+    pub(super) fn leave_out_heirs(&mut self, lineage: &mut Lineage) {
+        for view in lineage.views.extract_if(.., |view| self.inherited.contains(&view.current.id)) {
+            lineage.notes.push(format!("the view {} (it cannot be rebuilt from its sources)", view.name()));
+        }
+        self.inherited.clear();
+        self.notes.clear();
+    }
+
     pub(super) fn is_inherited(&self, build: &str) -> bool {
         self.inherited.contains(build)
     }

@@ -211,13 +211,16 @@ impl Views {
 
     /// The views that read a topic, directly or through other views. Each comes after those that it reads.
     pub(in crate::server) fn readers(&self, is_reached: &dyn Fn(&str) -> bool) -> Vec<View> {
+        self.with_readers(&|view| view.topics().any(is_reached))
+    }
+
+    /// The selected views and their [`readers`](Self::readers), in the same order.
+    pub(in crate::server) fn with_readers(&self, is_selected: &dyn Fn(&View) -> bool) -> Vec<View> {
         let (mut others, mut readers) = (self.all(), Vec::<View>::new());
         let reads = |view: &View, views: &[View]| {
             views.iter().any(|other| view.topics().any(|topic| topic == other.name()))
         };
-        while let Some(index) =
-            others.iter().position(|view| view.topics().any(is_reached) || reads(view, &readers))
-        {
+        while let Some(index) = others.iter().position(|view| is_selected(view) || reads(view, &readers)) {
             readers.push(others.remove(index));
         }
         let mut ordered = Vec::new();
