@@ -231,6 +231,8 @@ impl Staging<'_> {
             control.env("DEB_HOST_ARCH", portable.architecture);
         } else {
             let mut dependencies = Command::new("dpkg-shlibdeps");
+            // A separately installed GCC has its own libgcc_s, which belongs to no package.
+            dependencies.arg(format!("-l/lib/{}-linux-gnu", std::env::consts::ARCH));
             shell::run(dependencies.current_dir(&self.work).arg("root/usr/bin/ottla"))?;
         }
         shell::run(&mut control)
