@@ -105,6 +105,7 @@ module("aiokafka.errors", TopicAlreadyExistsError=kafka.errors.TopicAlreadyExist
 module("karapace.core.client", Client=Client)
 module("karapace.core.config", Config=object)
 module("karapace.core.kafka.admin", KafkaAdminClient=AdminClient)
+module("karapace.core.kafka.consumer", KafkaConsumer=kafka.KafkaConsumer)
 module("karapace.core.kafka.producer", KafkaProducer=kafka.KafkaProducer)
 module("karapace.core.protobuf.kotlin_wrapper", trim_margin=trim_margin)
 module("karapace.core.schema_models", SchemaType=SchemaType, ValidatedTypedSchema=Schema)
