@@ -1,6 +1,5 @@
 """Snowflake's tables: fakesnow runs the statements on DuckDB, and streamed rows are cast by the documented rules."""
 
-import contextlib
 import datetime
 import json
 import re
@@ -11,7 +10,8 @@ from typing import Any
 import duckdb
 import pyarrow
 import sqlglot
-from fakesnow.instance import FakeSnow
+from fakesnow.dbapi import FakeSnowflakeConnection
+from fakesnow.engine import FakeSnow
 from snowflake.connector.errors import Error as SnowflakeError
 from sqlglot.tokens import TokenType
 
@@ -38,15 +38,15 @@ class Number(str):
 
 class Tables:
     def __init__(self) -> None:
-        self.connection: Any = FakeSnow().connect(database=DATABASE, schema=SCHEMA, paramstyle="qmark")
-        self.duck = self.connection._duck_conn
+        session: Any = FakeSnow().open_session(DATABASE, SCHEMA)
+        self.connection: Any = FakeSnowflakeConnection(session, paramstyle="qmark")
+        self.duck = session._duck.raw
         self.duck.execute("set threads = 1; set autoinstall_known_extensions = false")
         # There is one session, so a transaction sees no commit of a channel between its statements.
         self.lock = threading.RLock()
         # fakesnow is slow, so what it has worked out is kept. Descriptions and names hold until the next DDL.
         self.descriptions: dict[str, list[tuple[str, str, bool]]] = {}
         self.known_names: list[str] | None = None
-        self.merges: dict[str, str] = {}
         # fakesnow shows no comments, and clones no constraints.
         self.comments: dict[str, str] = {}
 
@@ -60,16 +60,10 @@ class Tables:
             except (duckdb.Error, sqlglot.errors.SqlglotError) as error:
                 raise SqlError(1003, "42000", f"SQL compilation error: {error}") from error
             finally:
-                with contextlib.suppress(duckdb.TransactionException):
-                    self.duck.execute("rollback")
+                self.connection.rollback()
 
     def run_one(self, statement: str, bindings: list[Any]) -> Table:
         cursor, verb = self.connection.cursor(), statement.split()[0].upper()
-        if verb == "MERGE":
-            # fakesnow splits a MERGE into statements that cannot share a transaction. DuckDB has a MERGE of its own.
-            if statement not in self.merges:
-                self.merges[statement] = cursor._transform(sqlglot.parse_one(statement, read="snowflake"), None).sql("duckdb")
-            return ["number of rows"], self.duck.execute(self.merges[statement]).fetchall()
         if verb in ("CREATE", "ALTER", "DROP"):
             self.descriptions = {table: columns for table, columns in self.descriptions.items() if table.upper() not in statement.upper()}
             self.known_names = None
@@ -81,7 +75,7 @@ class Tables:
             self.comments[comment[1]] = comment[2]
 
         cursor.execute(statement, bindings or None)
-        names, rows = cursor._arrow_table.column_names, cursor.fetchall()
+        names, rows = [column.name for column in cursor.description], cursor.fetchall()
         if statement.startswith("SHOW TABLES"):
             place = names.index("comment")
             rows = [(*row[:place], self.comments.get(row[names.index("name")], ""), *row[place + 1 :]) for row in rows]
