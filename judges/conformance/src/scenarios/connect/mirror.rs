@@ -74,6 +74,7 @@ fn mirror(bed: &TestBed, from: &Node<'_>, to: &Node<'_>) -> anyhow::Result<()> {
 }
 
 /// `MirrorMaker` sends at most ten translations of offsets at a time. The others wait for its next commit, by default for a minute.
+/// Its worker gets that interval only with the prefix of the target cluster.
 fn settings(from: &Node<'_>, to: &Node<'_>) -> String {
     format!(
         "clusters=a, b\n\
@@ -87,7 +88,7 @@ fn settings(from: &Node<'_>, to: &Node<'_>) -> String {
          a->b.emit.checkpoints.interval.seconds=1\n\
          a->b.offset.lag.max=0\n\
          refresh.groups.interval.seconds=1\n\
-         offset.flush.interval.ms=1000\n\
+         b.offset.flush.interval.ms=1000\n\
          replication.factor=1\n\
          checkpoints.topic.replication.factor=1\n\
          heartbeats.topic.replication.factor=1\n\
