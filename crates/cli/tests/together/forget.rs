@@ -100,15 +100,25 @@ fn order_of_the_cluster_applies_to_the_restore_of_an_earlier_run() {
 /// A node whose view `mails` has Ann and Joe in its state.
 fn node_with_view() -> Node {
     let node = Node::start(&[]);
-    node.run("topics --create --topic people");
-    node.produce("people", &format!("a={}\nb={}\n", json!({ "mail": ANN }), json!({ "mail": "joe" })));
-    query(&node, "create materialized view mails as select mail, count(*) as n from people group by 1");
+    add_view(&node, "mails", "people");
     node
 }
 
+fn add_view(node: &Node, view: &str, topic: &str) {
+    node.run(&format!("topics --create --topic {topic}"));
+    node.produce(topic, &format!("a={}\nb={}\n", json!({ "mail": ANN }), json!({ "mail": "joe" })));
+    let select = format!("select mail, count(*) as n from {topic} group by 1");
+    query(node, &format!("create materialized view {view} as {select}"));
+    query(node, &format!("refresh materialized view {view}"));
+}
+
 fn mails(node: &Node) -> String {
-    query(node, "refresh materialized view mails");
-    query(node, "select string_agg(mail || '=' || n, ' ' order by mail) from mails")
+    counts(node, "mails")
+}
+
+fn counts(node: &Node, view: &str) -> String {
+    query(node, &format!("refresh materialized view {view}"));
+    query(node, &format!("select string_agg(mail || '=' || n, ' ' order by mail) from {view}"))
 }
 
 /// The command that restores a run from before Ann's erasure.
@@ -152,10 +162,9 @@ fn restore_from_before_an_erasure_leaves_other_views_alone() {
 fn restore_names_the_view_that_it_cannot_rebuild_and_rebuilds_the_others() {
     let old = node_with_view();
     let new = Node::start(&[]);
-    old.run("topics --create --topic visits");
-    old.produce("visits", &format!("a={}\nb={}\n", json!({ "mail": ANN }), json!({ "mail": "joe" })));
-    query(&old, "create materialized view guests as select mail, count(*) as n from visits group by 1");
-    query(&old, "refresh materialized view guests");
+    add_view(&old, "guests", "visits");
+    query(&old, "create materialized view total as select sum(n) as n from guests");
+    query(&old, "refresh materialized view total");
     let expired = json!({ "partitions": [{ "topic": "visits", "partition": 0, "offset": 1 }], "version": 1 });
     fs::write(old.directory().join("expired.json"), expired.to_string()).unwrap();
     old.run("delete-records --offset-json-file expired.json");
@@ -167,6 +176,7 @@ fn restore_names_the_view_that_it_cannot_rebuild_and_rebuilds_the_others() {
         new.ask(&format!("restore {} --run 1 --yes", old.directory().join("backup").display()), "");
 
     assert!(restored.err.contains("the view guests ("), "{restored:?}");
+    assert!(restored.err.contains("the view total ("), "{restored:?}");
     assert!(!new.consume("guests").contains(ANN));
     let rows = mails(&new);
     assert!(rows.contains("joe=1") && !rows.contains(ANN), "{rows}");
@@ -192,6 +202,61 @@ fn second_erasure_reaches_the_view_that_the_first_has_missed() {
     forget_with(&node, "people", [registry, registry, connect]);
     assert!(mails(&node).contains(ANN));
 
+    forget(&node, "people");
+
+    let rows = mails(&node);
+    assert!(rows.contains("joe=1") && !rows.contains(ANN), "{rows}");
+    let third = node.ask(&format!("forget --topics people --text {ANN} --yes"), "").succeeded();
+    assert!(!third.contains("The order"), "{third}");
+}
+
+#[test]
+fn each_repeated_erasure_rebuilds_its_views_after_a_failed_restore() {
+    let old = node_with_view();
+    let new = Node::start(&[]);
+    add_view(&old, "clickers", "clicks");
+    add_view(&old, "guests", "visits");
+    old.run("backup backup");
+    forget(&old, "people|clicks");
+    forget(&old, "visits");
+    old.run("backup backup");
+
+    // The rebuild fails at the first view, whose source is missing.
+    let backup = old.directory().join("backup");
+    let restored = new.ask(&format!("restore {} --run 1 --exclude clicks --yes", backup.display()), "");
+    assert!(restored.err.contains("run each ottla forget command"), "{restored:?}");
+
+    for (view, topic) in [("mails", "people"), ("guests", "visits")] {
+        forget(&new, topic);
+
+        let rows = counts(&new, view);
+        assert!(rows.contains("joe=1") && !rows.contains(ANN), "{view}: {rows}");
+    }
+}
+
+#[test]
+fn second_erasure_reaches_the_view_for_which_the_first_lacked_a_permission() {
+    let node = Node::start(&[
+        "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+        "allow.everyone.if.no.acl.found=true",
+    ]);
+    add_view(&node, "mails", "people");
+    // The broker has the ACLs once it accepts a record for a later topic.
+    let await_acls = |topic: &str| {
+        node.run(&format!("topics --create --topic {topic}"));
+        node.produce(topic, "a=b\n");
+    };
+
+    let denial = "--deny-principal User:ANONYMOUS --operation Delete --topic mails";
+    node.run("acls --add --allow-principal User:ANONYMOUS --operation All --topic mails");
+    node.run(&format!("acls --add {denial}"));
+    await_acls("after-denial");
+    let services = ["Registry", "SQL", "Connect"].map(|title| node.address(title));
+    let (_, receipt) = forget_with(&node, "people", services);
+    assert!(receipt.contains("Not checked: the view mails (requires"), "{receipt}");
+
+    node.run(&format!("acls --remove --force {denial}"));
+    await_acls("after-grant");
     forget(&node, "people");
 
     let rows = mails(&node);

@@ -56,6 +56,13 @@ pub(super) struct Report {
     pub(super) error: Option<String>,
 }
 
+impl Report {
+    /// The views that the erasure has not rebuilt. The note about each has the form `the view NAME (cause)`.
+    pub(super) fn left_out_views(&self) -> impl Iterator<Item = &str> {
+        self.notes.iter().filter_map(|note| Some(note.strip_prefix("the view ")?.split_once(" (")?.0))
+    }
+}
+
 impl Erasure {
     /// A second record of an erasure, which holds nothing and has the state of ended queries deleted.
     pub(super) fn purge(order: Uuid, principal: String, queries: Vec<String>) -> Self {
@@ -186,6 +193,13 @@ impl Holds {
         outcome.is_some_and(|report| {
             report.error.is_some() || report.notes.iter().any(|note| note.ends_with(super::views::AGAIN))
         })
+    }
+
+    /// Whether the last erasure that held this query has failed. Later erasures for other queries do not delete its state.
+    pub(super) fn has_failed_for(&self, query: &str, now: i64) -> bool {
+        let has_held = |erasure: &&Erasure| erasure.queries.iter().any(|id| id == query);
+        let outcome = self.erasures.lock().iter().rfind(has_held).and_then(|erasure| erasure.outcome(now));
+        outcome.is_some_and(|report| report.error.is_some())
     }
 
     /// The queries that are held now, and when the first of these holds ends.
@@ -343,6 +357,19 @@ mod tests {
         assert!(holds.has_unfinished());
         holds.add(Erasure { report: Some(Report::default()), ..erasure(1, "A") });
         assert!(holds.held(400).0.is_empty() && !holds.has_unfinished());
+    }
+
+    #[test]
+    fn failure_stays_until_a_later_erasure_holds_the_same_query() {
+        let finished = |number, query| Erasure { report: Some(Report::default()), ..erasure(number, query) };
+        let holds = Holds::default();
+
+        holds.add(erasure(1, "A"));
+        holds.add(finished(2, "B"));
+        assert_eq!(["A", "B", "C"].map(|query| holds.has_failed_for(query, 1000)), [true, false, false]);
+
+        holds.add(finished(3, "A"));
+        assert!(!holds.has_failed_for("A", 1000));
     }
 
     #[test]

@@ -48,6 +48,9 @@ pub(super) struct Lineage {
     pub(super) notes: Vec<String>,
 }
 
+/// Stands in a note for the name of a view that the caller may not describe.
+pub(super) const HIDDEN_VIEW: &str = "that you may not see";
+
 /// The name of the view that has a build with this id.
 pub(super) fn view_of(id: &str) -> Option<&str> {
     id.strip_prefix(QUERY_PREFIX)?.rsplit_once('_').map(|(name, _)| name)
@@ -122,7 +125,7 @@ impl Lineage {
         for view in reached {
             let name = view.name();
             if !rights.may_erase(name) || !view.topics().all(|topic| rights.may_read(topic)) {
-                let name = if rights.may_describe(name) { name } else { "that you may not see" };
+                let name = if rights.may_describe(name) { name } else { HIDDEN_VIEW };
                 self.notes.push(format!(
                     "the view {name} (requires READ on its sources, and READ and DELETE on its topic)"
                 ));

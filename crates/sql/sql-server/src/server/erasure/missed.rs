@@ -1,13 +1,14 @@
-//! Finds erasure orders that have not reached the views, because no SQL server has answered, or because the cluster was restored to
-//! an earlier point in time. The sources no longer have the person then, so a search finds nothing.
+//! Finds erasure orders that have not reached the views: no SQL server has answered, the erasure has failed or has left out a view,
+//! or the cluster was restored to an earlier point in time. The sources no longer have the person then, so a search finds nothing.
 
 use std::collections::BTreeSet;
 
 use ottla_forget_client::{Overview, Survey, derived_order_id};
+use ottla_io::now_ms;
 use ottla_wire::Uuid;
 
 use super::holds::Erasure;
-use super::lineage::{Lineage, view_of};
+use super::lineage::{HIDDEN_VIEW, Lineage, view_of};
 use crate::server::engine::Engine;
 
 /// Whether a view of the lineage may have rows that an order has erased from the named topics, or lack rows in its own topic.
@@ -22,24 +23,34 @@ pub(super) async fn may_have_missed_order(
 
     let views: BTreeSet<&str> = lineage.views.iter().map(|view| view.name()).collect();
     let Ok(survey) = Survey::take(engine.admin(), None).await else { return true };
-    !outdated_views(&survey.overviews(), &engine.holds.all(), named, &views).is_empty()
+    !outdated_views(&survey.overviews(), &engine.holds.all(), named, &views, now_ms()).is_empty()
 }
 
-/// The views that no erasure has rebuilt since the last order that the command topic lacks. The oldest order comes first.
+/// The views that no erasure has rebuilt since the last order that has missed them. The oldest order comes first.
 fn outdated_views<'a>(
     orders: &[Overview],
     erasures: &[Erasure],
     named: &BTreeSet<String>,
     views: &BTreeSet<&'a str>,
+    now: i64,
 ) -> BTreeSet<&'a str> {
     let mut outdated = BTreeSet::new();
     for Overview { order, topics, .. } in orders {
         let is_reached = topics.iter().any(|topic| named.contains(topic) || views.contains(topic.as_str()));
         match erasures.iter().rfind(|erasure| !erasure.is_purge() && is_part_of(order.id, erasure.id)) {
             Some(erasure) => {
-                for name in erasure.queries.iter().filter_map(|id| view_of(id)) {
-                    outdated.remove(name);
+                let planned: BTreeSet<&str> = erasure.queries.iter().filter_map(|id| view_of(id)).collect();
+                let report = erasure.outcome(now).unwrap_or_default();
+                let left_out: BTreeSet<&str> = report.left_out_views().collect();
+
+                if is_reached && left_out.contains(HIDDEN_VIEW) {
+                    outdated.extend(views);
                 }
+                match report.error {
+                    Some(_) => outdated.extend(views.iter().filter(|view| planned.contains(*view))),
+                    None => outdated.retain(|view| !planned.contains(view)),
+                }
+                outdated.extend(views.iter().filter(|view| left_out.contains(*view)));
             }
             None if is_reached && order.count() > 0 => outdated.clone_from(views),
             None => {}
@@ -58,6 +69,7 @@ mod tests {
     use ottla_forget::{Offsets, Order, PartitionId, Run};
     use ottla_record::{LeaderEpoch, Offset, Timestamp};
 
+    use super::super::holds::Report;
     use super::*;
 
     fn order(id: Uuid, topic: &str) -> Overview {
@@ -72,15 +84,51 @@ mod tests {
         }
     }
 
-    fn outdated(orders: &[Overview], erasure: Uuid) -> Vec<&'static str> {
-        let queries = vec!["MV_sums_0123abcd".to_owned()];
-        let erasure = Erasure { id: erasure, principal: String::new(), queries, until: 0, report: None };
-        Vec::from_iter(outdated_views(
-            orders,
-            &[erasure],
-            &["people".to_owned()].into(),
-            &["sums", "top"].into(),
-        ))
+    fn erasure(id: Uuid, view: &str, report: Option<Report>) -> Erasure {
+        let queries = vec![format!("MV_{view}_0123abcd")];
+        Erasure { id, principal: String::new(), queries, until: 0, report }
+    }
+
+    fn outdated_after(orders: &[Overview], erasures: &[Erasure]) -> Vec<&'static str> {
+        let named = ["people".to_owned()].into();
+        Vec::from_iter(outdated_views(orders, erasures, &named, &["sums", "top"].into(), 1))
+    }
+
+    fn outdated(orders: &[Overview], id: Uuid) -> Vec<&'static str> {
+        outdated_after(orders, &[erasure(id, "sums", Some(Report::default()))])
+    }
+
+    fn noted(note: &str) -> Report {
+        Report { notes: vec![note.to_owned()], ..Report::default() }
+    }
+
+    #[test]
+    fn view_that_an_erasure_has_missed_is_outdated_until_its_own_rebuild() {
+        let first = Uuid::from_halves(1, 1);
+        let second = Uuid::from_halves(2, 1);
+        let orders = [order(first, "people"), order(second, "people")];
+        let failed = Report { error: Some("a cause".to_owned()), ..Report::default() };
+
+        // An erasure without a report has lost its server.
+        for report in [Some(failed), None, Some(noted("the view sums (a cause)"))] {
+            let followed_by = |view| {
+                let erasures =
+                    [erasure(first, "sums", report.clone()), erasure(second, view, Some(Report::default()))];
+                outdated_after(&orders, &erasures)
+            };
+
+            assert_eq!(followed_by("top"), ["sums"], "{report:?}");
+            assert_eq!(followed_by("sums"), [""; 0], "{report:?}");
+        }
+    }
+
+    #[test]
+    fn hidden_view_can_be_any_view_of_the_erased_topics_that_was_not_rebuilt() {
+        let id = Uuid::from_halves(1, 1);
+        let erasures = [erasure(id, "sums", Some(noted(&format!("the view {HIDDEN_VIEW} (a cause)"))))];
+
+        assert_eq!(outdated_after(&[order(id, "people")], &erasures), ["top"]);
+        assert_eq!(outdated_after(&[order(id, "other")], &erasures), [""; 0]);
     }
 
     #[test]

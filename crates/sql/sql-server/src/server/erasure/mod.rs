@@ -118,8 +118,9 @@ pub(super) async fn preview(engine: &Engine, rights: &Rights, body: &Value) -> R
     let findings = Findings::of(engine, &lineage, &request).await?;
     let is_shown = |topic: &str| !request.topics.contains(topic) || lineage.claimed.contains(topic);
     // No search finds these: records below a start offset, and local state after an erasure that has failed.
-    let has_remains =
-        findings.topics.iter().any(|found| !found.offsets.is_empty()) || engine.holds.has_unfinished();
+    let has_remains = findings.topics.iter().any(|found| !found.offsets.is_empty())
+        || engine.holds.has_unfinished()
+        || lineage.queries.iter().any(|query| engine.holds.has_failed_for(&query.id, now_ms()));
     // Found records lead to a rebuild anyway.
     let has_outdated_views = request.found.values().all(Offsets::is_empty)
         && missed::may_have_missed_order(engine, &lineage, &request.topics).await;

@@ -76,9 +76,19 @@ impl Plan {
 
     /// An heir would write the rows of an unknown person again.
     pub(super) fn leave_out_heirs(&mut self, lineage: &mut Lineage) {
+        let mut incomplete = BTreeSet::new();
         for view in lineage.views.extract_if(.., |view| self.inherited.contains(&view.current.id)) {
             lineage.notes.push(format!("the view {} (it cannot be rebuilt from its sources)", view.name()));
+            incomplete.insert(view.name().to_owned());
         }
+
+        // Their readers lose the person, but are rebuilt from topics that lack other rows, too.
+        for view in &lineage.views {
+            let Some(source) = view.topics().find(|topic| incomplete.contains(*topic)) else { continue };
+            lineage.notes.push(format!("the view {} (it reads the incomplete view {source})", view.name()));
+            incomplete.insert(view.name().to_owned());
+        }
+
         self.inherited.clear();
         self.notes.clear();
     }
