@@ -265,6 +265,103 @@ fn second_erasure_reaches_the_view_for_which_the_first_lacked_a_permission() {
     assert!(!third.contains("The order"), "{third}");
 }
 
+/// Stores a model call for each of the two records of `people`. No text of a call says whose it is.
+fn add_model_calls(node: &Node) {
+    let call = |offset: i64, question: &str| {
+        let call = json!({ "query": "GONE", "topic": "people", "partition": 0, "offset": offset, "question": question });
+        format!("k={call}\n")
+    };
+    node.run("topics --create --topic _ottla_model_calls");
+    node.produce("_ottla_model_calls", &[call(0, "her review"), call(1, "his review")].concat());
+}
+
+fn assert_only_his_call_stays(node: &Node) {
+    let calls = node.consume("_ottla_model_calls");
+    assert!(calls.contains("his review") && !calls.contains("her review"), "{calls}");
+}
+
+#[test]
+fn second_erasure_reaches_the_model_calls_that_the_first_has_missed() {
+    let node = node_with_view();
+    add_model_calls(&node);
+    let registry = node.address("Registry");
+    forget_with(&node, "people", [registry, registry, node.address("Connect")]);
+
+    forget(&node, "people");
+
+    assert_only_his_call_stays(&node);
+}
+
+#[test]
+fn model_calls_of_a_dropped_view_are_erased() {
+    let node = node_with_view();
+    add_model_calls(&node);
+    query(&node, "drop materialized view mails");
+
+    forget(&node, "people");
+
+    assert_only_his_call_stays(&node);
+}
+
+/// Erases the customer 42, and waits for the replicas.
+fn forget_customer(node: &Node, topics: &str) -> Ended {
+    let services = format!("--sql-server {} --worker {}", node.address("SQL"), node.address("Connect"));
+    let registry = node.address("Registry");
+    let ended = node
+        .ask(&format!("forget --topics {topics} --where id=42 --yes --registry {registry} {services}"), "");
+    node.run(&format!("forget status --wait {services}"));
+    ended
+}
+
+fn node_with_customers() -> Node {
+    let node = Node::start(&[]);
+    let customer = |id: i64, name: &str| format!("k={}\n", json!({ "id": id, "name": name }));
+    node.run("topics --create --topic customers");
+    node.produce("customers", &[customer(1, "Joe"), customer(42, "Annabel"), customer(2, "Kim")].concat());
+    node
+}
+
+#[test]
+fn second_erasure_reaches_the_old_rows_of_a_view_that_has_discarded_its_history() {
+    let node = node_with_customers();
+    let select = "select name, count(*) as n from customers group by 1";
+    query(&node, &format!("create materialized view names as {select}"));
+    query(&node, "refresh materialized view names");
+    let expired =
+        json!({ "partitions": [{ "topic": "customers", "partition": 0, "offset": 1 }], "version": 1 });
+    fs::write(node.directory().join("expired.json"), expired.to_string()).unwrap();
+    node.run("delete-records --offset-json-file expired.json");
+    let first = forget_customer(&node, "customers");
+    assert!(first.err.contains("discard_history"), "{first:?}");
+
+    query(
+        &node,
+        &format!("create or replace materialized view names with (discard_history = true) as {select}"),
+    );
+    query(&node, "refresh materialized view names");
+    forget_customer(&node, "customers");
+
+    let rows = node.consume("names");
+    assert!(rows.contains("Kim") && !rows.contains("Annabel"), "{rows}");
+}
+
+#[test]
+fn result_of_a_terminated_query_without_the_searched_field_is_reported() {
+    let node = node_with_customers();
+    node.sql(
+        "CREATE STREAM customers (id INT, name VARCHAR) WITH (KAFKA_TOPIC='customers', VALUE_FORMAT='JSON');
+         CREATE STREAM copies AS SELECT * FROM customers;
+         TERMINATE ALL;",
+    );
+
+    let ended = forget_customer(&node, "customers|COPIES");
+
+    assert!(
+        ended.err.contains("the topic COPIES (its query was terminated, and it has no column id"),
+        "{ended:?}"
+    );
+}
+
 #[test]
 fn receipt_names_what_an_officer_may_not_search_or_see() {
     let node = Node::start(&[

@@ -333,7 +333,7 @@ async fn erase_derived(
         console.flush()?;
     }
     if let Err(cause) = services.sql.call("/erasures", Some(request), SEARCH_TIMEOUT).await
-        && !queries.is_empty()
+        && (!queries.is_empty() || items(&preview["topics"]).next().is_some())
     {
         writeln!(
             console.err()?,

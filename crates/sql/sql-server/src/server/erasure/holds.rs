@@ -57,9 +57,13 @@ pub(super) struct Report {
 }
 
 impl Report {
-    /// The views that the erasure has not rebuilt. The note about each has the form `the view NAME (cause)`.
+    /// The views that the erasure has left out, wholly or in part. A note begins with `the view NAME` or `PART of the view NAME`.
     pub(super) fn left_out_views(&self) -> impl Iterator<Item = &str> {
-        self.notes.iter().filter_map(|note| Some(note.strip_prefix("the view ")?.split_once(" (")?.0))
+        self.notes.iter().filter_map(|note| {
+            let subject = note.split(" (").next()?;
+            let in_part = || subject.split_once(" of the view ")?.1.split([' ', ',']).next();
+            subject.strip_prefix("the view ").or_else(in_part)
+        })
     }
 }
 
@@ -357,6 +361,20 @@ mod tests {
         assert!(holds.has_unfinished());
         holds.add(Erasure { report: Some(Report::default()), ..erasure(1, "A") });
         assert!(holds.held(400).0.is_empty() && !holds.has_unfinished());
+    }
+
+    #[test]
+    fn notes_name_the_views_that_are_left_out() {
+        let notes = [
+            "the view a (requires READ)",
+            "totals and rows of the view b that lack the searched field (retention prevents a rebuild)",
+            "the state and the rows of the view c, since the searched field is not a key",
+            "the queries that read the view d (add it to --topics)",
+            "the topic e (a cause about the rows of the view f)",
+        ];
+        let report = Report { notes: notes.map(str::to_owned).into(), ..Report::default() };
+
+        assert_eq!(Vec::from_iter(report.left_out_views()), ["a", "b", "c"]);
     }
 
     #[test]

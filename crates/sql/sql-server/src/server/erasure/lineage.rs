@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use ottla_forget_client::Search;
+use ottla_forget_client::{PathStep, Search};
 use ottla_service::Caller;
 use ottla_sql::erasure::{PlanTrace, Trace};
 use ottla_sql::parser::ast::SourceKind;
@@ -43,9 +43,24 @@ pub(super) struct Lineage {
     pub(super) results: BTreeMap<String, Trace>,
     /// The named topics in which the tool would erase the sums of other people.
     pub(super) claimed: BTreeSet<String>,
-    /// The topics that the queries read and the caller may erase in.
+    /// The topics that are named or that the queries read, if the caller may erase in them.
     erasable_inputs: BTreeSet<String>,
     pub(super) notes: Vec<String>,
+}
+
+/// The result of a terminated query.
+struct EndedResult {
+    topic: String,
+    /// The topics that it was made from.
+    inputs: Vec<String>,
+    /// The searched field, unless the result has a column with exactly that name. The tool then finds nothing in the topic.
+    missing_column: Option<String>,
+}
+
+fn missing_column(source: &Source, search: &Search) -> Option<String> {
+    let Search::Field(steps, _) = search else { return None };
+    let (PathStep::Name(name) | PathStep::Anywhere(name)) = steps.first()? else { return None };
+    source.value.columns.iter().all(|column| column.name != *name).then(|| name.clone())
 }
 
 /// Stands in a note for the name of a view that the caller may not describe.
@@ -87,7 +102,11 @@ impl Lineage {
         let is_filled = |source: &Source| running.values().any(|query| query.sink.topic == source.topic);
         let ended = catalogue.sources.values().filter(|source| rights.sees(source) && !is_filled(source));
         let ended = ended.filter_map(|source| {
-            Some((source.topic.clone(), catalogue.origins.get(&source.name)?.inputs.clone()))
+            Some(EndedResult {
+                topic: source.topic.clone(),
+                inputs: catalogue.origins.get(&source.name)?.inputs.clone(),
+                missing_column: missing_column(source, &request.search),
+            })
         });
         let ended: Vec<_> = ended.collect();
         drop((running, catalogue));
@@ -156,15 +175,27 @@ impl Lineage {
             || self.views.iter().any(|own| Some(own.name()) == view_of(id))
     }
 
-    /// Names the results of terminated queries, which have no plan to follow. `ended` has the topic of each, and those that it was made from.
-    fn note_ended(&mut self, ended: &[(String, Vec<String>)], named: &BTreeSet<String>) {
+    /// Names the results of terminated queries, which have no plan to follow.
+    fn note_ended(&mut self, ended: &[EndedResult], named: &BTreeSet<String>) {
         let reached = self.results.iter().filter(|(_, trace)| trace.is_reached).map(|(topic, _)| topic);
         let mut reached: BTreeSet<&String> = reached.chain(named).collect();
-        while let Some((topic, _)) = ended.iter().find(|(topic, inputs)| {
-            !reached.contains(topic) && inputs.iter().any(|input| reached.contains(input))
-        }) {
-            self.notes.push(format!("the topic {topic} (its query was terminated; add it to --topics)"));
-            reached.insert(topic);
+        let mut others: Vec<&EndedResult> = ended.iter().collect();
+
+        while let Some(index) =
+            others.iter().position(|result| result.inputs.iter().any(|input| reached.contains(input)))
+        {
+            let EndedResult { topic, missing_column, .. } = others.remove(index);
+            let is_new = reached.insert(topic);
+            match missing_column {
+                Some(name) if is_new || named.contains(topic) => self.notes.push(format!(
+                    "the topic {topic} (its query was terminated, and it has no column {name}; search it separately by \
+                     the exact name of one of its columns, or with --text)"
+                )),
+                None if is_new => {
+                    self.notes.push(format!("the topic {topic} (its query was terminated; add it to --topics)"));
+                }
+                Some(_) | None => {}
+            }
         }
     }
 
@@ -188,6 +219,7 @@ impl Lineage {
         }
         let inputs = lineage.queries.iter().flat_map(|query| query.plan.input_topics());
         lineage.erasable_inputs = inputs.filter(|topic| may_erase(topic)).map(str::to_owned).collect();
+        lineage.erasable_inputs.extend(erasable);
         lineage.notes.sort();
         lineage.notes.dedup();
         lineage
@@ -413,7 +445,11 @@ pub(super) mod tests {
         let mut lineage = lineage(&["orders"], "");
         lineage.notes.clear();
         let ended = [("B", "A"), ("A", "BIG"), ("C", "OTHER"), ("NAMED", "orders")];
-        let ended = ended.map(|(topic, input)| (topic.to_owned(), vec![input.to_owned()]));
+        let ended = ended.map(|(topic, input)| EndedResult {
+            topic: topic.to_owned(),
+            inputs: vec![input.to_owned()],
+            missing_column: None,
+        });
         lineage.note_ended(&ended, &["orders", "NAMED"].map(str::to_owned).into());
         assert_eq!(
             Vec::from_iter(lineage.notes.iter().map(|note| &note[..11])),

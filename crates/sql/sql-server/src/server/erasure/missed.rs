@@ -9,12 +9,14 @@ use ottla_wire::Uuid;
 
 use super::holds::Erasure;
 use super::lineage::{HIDDEN_VIEW, Lineage, view_of};
+use super::views::Plan;
 use crate::server::engine::Engine;
 
 /// Whether a view of the lineage may have rows that an order has erased from the named topics, or lack rows in its own topic.
 pub(super) async fn may_have_missed_order(
     engine: &Engine,
     lineage: &Lineage,
+    plan: &Plan,
     named: &BTreeSet<String>,
 ) -> bool {
     if lineage.views.is_empty() {
@@ -23,7 +25,10 @@ pub(super) async fn may_have_missed_order(
 
     let views: BTreeSet<&str> = lineage.views.iter().map(|view| view.name()).collect();
     let Ok(survey) = Survey::take(engine.admin(), None).await else { return true };
-    !outdated_views(&survey.overviews(), &engine.holds.all(), named, &views, now_ms()).is_empty()
+    let outdated = outdated_views(&survey.overviews(), &engine.holds.all(), named, &views, now_ms());
+
+    // No erasure rebuilds an heir from its sources, and each one searches its state.
+    lineage.views.iter().any(|view| outdated.contains(view.name()) && !plan.is_inherited(&view.current.id))
 }
 
 /// The views that no erasure has rebuilt since the last order that has missed them. The oldest order comes first.

@@ -121,12 +121,12 @@ pub(super) async fn preview(engine: &Engine, rights: &Rights, body: &Value) -> R
     let has_remains = findings.topics.iter().any(|found| !found.offsets.is_empty())
         || engine.holds.has_unfinished()
         || lineage.queries.iter().any(|query| engine.holds.has_failed_for(&query.id, now_ms()));
+    let views = Box::pin(views::Plan::of(engine, &lineage, Subject::new(&request, rights))).await;
     // Found records lead to a rebuild anyway.
     let has_outdated_views = request.found.values().all(Offsets::is_empty)
-        && missed::may_have_missed_order(engine, &lineage, &request.topics).await;
+        && missed::may_have_missed_order(engine, &lineage, &views, &request.topics).await;
     let topics = findings.topics.iter().filter(|found| found.records() > 0 && is_shown(&found.topic.name));
     let topics = topics.map(|found| json!({ "topic": &*found.topic.name, "records": found.records(), "keptRows": found.copies.len() }));
-    let views = Box::pin(views::Plan::of(engine, &lineage, Subject::new(&request, rights))).await;
     let notes: Vec<&String> =
         lineage.notes.iter().chain(&findings.notes).chain(&views.obstacles).chain(&views.notes).collect();
     Ok(json!({
@@ -191,7 +191,11 @@ async fn run(
         .filter(|build| !views.is_inherited(&build.id))
         .map(|build| build.group.as_str().into());
     let held: Vec<KafkaString> = groups.iter().cloned().chain(builds).collect();
-    if !held.is_empty() || views.has_heirs() {
+    // Without a query, only model calls can be found.
+    if !held.is_empty()
+        || views.has_heirs()
+        || !Findings::of(engine, lineage, request).await?.topics.is_empty()
+    {
         erasure.hold(engine).await?;
         let mut until = erasure.until;
         let result = tokio::select! {

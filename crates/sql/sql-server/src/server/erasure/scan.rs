@@ -8,7 +8,7 @@ use ottla_client::admin::{
 use ottla_client::producer::ProducerRecord;
 use ottla_client::{ClientError, TopicPartition};
 use ottla_forget::{MODEL_CALLS, Offsets, PartitionId, Run};
-use ottla_forget_client::{ReadBatch, ReadRecord, Reader, Search};
+use ottla_forget_client::{ReadBatch, ReadRecord, Reader, Search, Survey};
 use ottla_record::{Header, LeaderEpoch, Offset};
 use ottla_sql::erasure::{Fate, Shape, Trace};
 use ottla_sql::formats::{Format, Layout};
@@ -78,7 +78,9 @@ pub(super) struct Findings {
 
 impl Findings {
     pub(super) async fn of(engine: &Engine, lineage: &Lineage, request: &Request) -> Result<Self, ApiError> {
-        let (mut findings, search, mut sources) = (Self::default(), &request.search, request.found.clone());
+        let mut findings = Self::default();
+        let search = &request.search;
+
         // Several queries may write one topic.
         let mut seen = BTreeSet::new();
         for query in &lineage.queries {
@@ -88,20 +90,24 @@ impl Findings {
                 }
             }
         }
-        if lineage.queries.is_empty() && lineage.views.is_empty() {
-            return Ok(findings);
-        }
+
+        let mut sources = request.found.clone();
         for Found { topic, offsets, .. } in &findings.topics {
-            for (id, offsets) in offsets {
-                let runs = offsets.runs().iter().map(|run| Run { leader_epoch: LeaderEpoch::NONE, ..*run });
-                let known = sources.entry((topic.name.to_string(), id.partition.into())).or_default();
-                *known = known.union(&runs.collect());
-            }
+            add_sources(&mut sources, topic, offsets);
         }
-        findings
-            .search(engine, &engine.config().processing_log(), &Content::ProcessingLog(lineage), search)
-            .await?;
-        findings.search(engine, MODEL_CALLS, &Content::ModelCalls(lineage, &sources), search).await?;
+
+        let has_queries = !lineage.queries.is_empty() || !lineage.views.is_empty();
+        if has_queries {
+            let log = engine.config().processing_log();
+            findings.search(engine, &log, &Content::ProcessingLog(lineage), search).await?;
+        }
+
+        // Model calls outlive the query that has made them.
+        if describe(engine, MODEL_CALLS).await?.is_some() {
+            add_erased_sources(engine, &mut sources, &request.topics).await?;
+            findings.search(engine, MODEL_CALLS, &Content::ModelCalls(lineage, &sources), search).await?;
+        }
+        findings.topics.retain(|found| has_queries || found.records() > 0);
         Ok(findings)
     }
 
@@ -262,6 +268,45 @@ pub(super) async fn describe(engine: &Engine, name: &str) -> Result<Option<Topic
             described.map_err(|error| ApiError::of_kafka(&format!("describe the topic {name}"), &error))
         }
     }
+}
+
+/// Adds those of the partitions that belong to this topic.
+fn add_sources(
+    sources: &mut SourceOffsets,
+    topic: &TopicDescription,
+    partitions: &BTreeMap<PartitionId, Offsets>,
+) {
+    for (id, offsets) in partitions.iter().filter(|(id, _)| id.topic_id == topic.id) {
+        let runs = offsets.runs().iter().map(|run| Run { leader_epoch: LeaderEpoch::NONE, ..*run });
+        let known = sources.entry((topic.name.to_string(), id.partition.into())).or_default();
+        *known = known.union(&runs.collect());
+    }
+}
+
+/// Adds the records that orders have erased from the named topics. A repeated command no longer finds them, but their calls remain if
+/// the first command has not reached this server.
+async fn add_erased_sources(
+    engine: &Engine,
+    sources: &mut SourceOffsets,
+    named: &BTreeSet<String>,
+) -> Result<(), ApiError> {
+    let orders = Survey::take(engine.admin(), None).await?.overviews();
+    let erased_in: BTreeSet<&String> = orders.iter().flat_map(|overview| &overview.topics).collect();
+
+    // An order for the topic of a view also erases the old rows of other people.
+    for name in named.iter().filter(|name| erased_in.contains(name) && engine.views.get(name).is_none()) {
+        let Some(topic) = describe(engine, name).await? else { continue };
+
+        let mut runs = BTreeMap::<PartitionId, Vec<Run>>::new();
+        let partitions = orders.iter().flat_map(|overview| &overview.order.partitions);
+        for (id, offsets) in partitions.filter(|(id, _)| id.topic_id == topic.id) {
+            runs.entry(*id).or_default().extend(offsets.runs());
+        }
+
+        let partitions = runs.into_iter().map(|(id, runs)| (id, runs.into_iter().collect())).collect();
+        add_sources(sources, &topic, &partitions);
+    }
+    Ok(())
 }
 
 /// The topics of a query that may have the person.

@@ -130,7 +130,7 @@ async fn remains(
             ),
         };
         return Some(format!(
-            "{what} (retention prevents a rebuild; search by a field that the view stores, or replace the view WITH (discard_history = true))"
+            "{what} (retention prevents a rebuild; search by a field that the view stores, or replace the view WITH (discard_history = true) and repeat the command)"
         ));
     }
 
