@@ -37,7 +37,7 @@ def serve_https(mock: Snowflake) -> None:
         command = ["openssl", "req", "-x509", *key, "-subj", f"/CN={name}", "-out", f"{name}.pem", *options]
         subprocess.run(command, check=True, capture_output=True, cwd=mock.directory)
 
-    certificate("ca")
+    certificate("ca", "-addext", "keyUsage=critical,keyCertSign")
     certificate("mock", "-CA", "ca.pem", "-CAkey", "ca.key", "-addext", f"subjectAltName=IP:{HOST}", "-addext", "basicConstraints=CA:FALSE")
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.load_cert_chain(mock.directory / "mock.pem", mock.directory / "mock.key")

@@ -115,7 +115,9 @@ fn create_certificates(folder: &Path) -> anyhow::Result<()> {
         execute_ok(openssl, "").map(drop)
     };
     let new = "req -newkey rsa:2048 -nodes -days 30";
-    openssl(&format!("{new} -x509 -subj /CN=authority -keyout ca.key -out ca.pem"))?;
+    // Since version 3.13, Python refuses an authority without a key usage.
+    let usage = "-addext keyUsage=critical,keyCertSign";
+    openssl(&format!("{new} -x509 {usage} -subj /CN=authority -keyout ca.key -out ca.pem"))?;
     openssl(&format!("{new} -subj /CN=models -keyout server.key -out server.csr"))?;
     fs::write(folder.join("names"), "subjectAltName=IP:127.0.0.1\nbasicConstraints=CA:FALSE\n")?;
     openssl(
