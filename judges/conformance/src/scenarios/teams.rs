@@ -68,7 +68,7 @@ pub(super) const AUDIT: Scenario = Scenario {
 };
 
 fn keycloak_archive(bed: &TestBed) -> anyhow::Result<PathBuf> {
-    const VERSION: &str = "26.0.7";
+    const VERSION: &str = "26.7.3";
 
     let archive = bed.work().join(format!("keycloak-quarkus-dist-{VERSION}.tar.gz"));
     if !archive.exists() {
