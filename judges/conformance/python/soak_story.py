@@ -110,14 +110,19 @@ def run_events(cluster: Cluster, traffic: Traffic, usage: Usage) -> Iterator[str
             kill(cluster, node)
 
         traffic.recent_successes.clear()
+        traffic.recent_refusals = {}
         while time.monotonic() < start + (event + 1) * EVENT_SECONDS:
             time.sleep(SAMPLE_SECONDS)
             assert all(process.poll() is None for process in cluster.processes.values()), "a node has ended"
             traffic.check_threads()
             usage.sample((time.monotonic() - start) / 60)
 
+        # Each node gets a query only in every 30th round of browsing, which a busy machine may not have reached yet.
+        consoles = {(8080, node) for node in NODES}
+        until(lambda: consoles <= traffic.recent_successes | set(traffic.recent_refusals), "a query to each node", PATIENCE)
+
         silent = set(itertools.product(GATEWAY_PORTS, NODES)) - traffic.recent_successes
-        assert not silent, f"these ports and nodes have accepted nothing since the event: {silent}"
+        assert not silent, f"these ports and nodes have accepted nothing since the event: {silent}; refusals: {traffic.recent_refusals}"
 
 
 def agree(what: str, found: Callable[[], object], expected: object) -> None:

@@ -63,6 +63,7 @@ class Traffic:
         self.amounts: Counter[str] = Counter()
         self.windows: list[tuple[int, int]] = []
         self.recent_successes: set[tuple[int, int]] = set()
+        self.recent_refusals: dict[tuple[int, int], str] = {}
         self.amounts_by_window: Counter[int] = Counter()
 
     def start(self) -> None:
@@ -174,10 +175,19 @@ class Traffic:
         if port == 8084:
             headers["Authorization"] = f"Bearer {SECRET}"
 
-        status, text = call(secure, origin + path, body, None, headers)
+        # A request that has begun during an event counts for the period before it.
+        refusals = self.recent_refusals
+        try:
+            status, text = call(secure, origin + path, body, None, headers)
+        except (OSError, HTTPException) as error:
+            refusals[port, node] = repr(error)
+            raise
+
         is_accepted = bool(status == 200 and '"error":"' not in text)
         if is_accepted:
             self.recent_successes.add((port, node))
+        else:
+            refusals[port, node] = f"{status}: {text[-300:]}"
         return is_accepted
 
     def update_accounts(self) -> None:
