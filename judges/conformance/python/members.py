@@ -25,6 +25,9 @@ class Member(threading.Thread):
             "auto.offset.reset": "earliest",
             "enable.auto.commit": False,
             "topic.metadata.refresh.interval.ms": 1000,
+            # librdkafka reconnects whenever a heartbeat takes longer than the heartbeat interval. Its default backoff grows
+            # to ten seconds, which suits a session of 45 seconds, but would outlast the six seconds of this test.
+            "reconnect.backoff.max.ms": 500,
         }
         if protocol == "classic":
             settings |= {"session.timeout.ms": 6000, "heartbeat.interval.ms": 500}
