@@ -200,6 +200,8 @@ fn share_offsets(play: &mut Play<'_, '_>) -> anyhow::Result<()> {
     // A new group, with a partition that does not exist.
     play.ask(AlterShareGroupOffsets, alter("new@", "t@", 9, 3))?;
     play.ask(ShareGroupDescribe, json!({ "groupIds": ["new@"] }))?;
+    let without_partitions = ["t@", "none@"].map(|topic| json!({ "topicName": topic, "partitions": [] }));
+    play.ask(AlterShareGroupOffsets, json!({ "groupId": "new@", "topics": without_partitions }))?;
     play.ask(DeleteGroups, json!({ "groupsNames": ["g@"] }))?;
     Ok(())
 }

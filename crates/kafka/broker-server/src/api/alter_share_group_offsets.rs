@@ -36,8 +36,13 @@ pub(super) async fn handle(
     // A duplicate topic has one entry in the response.
     let mut places = BTreeMap::new();
     let mut responses: Vec<AlterShareGroupOffsetsResponseTopic> = Vec::new();
-    for topic in request.topics.into_iter().filter(|topic| !topic.partitions.is_empty()) {
+    for topic in request.topics {
         let topic_id = image.topics().topic_id(&topic.topic_name).unwrap_or(Uuid::ZERO);
+        // Kafka reports an unknown topic only through its partitions.
+        if topic_id.is_zero() && topic.partitions.is_empty() {
+            continue;
+        }
+
         let partitions = topic.partitions.iter().map(|asked| {
             let error = errors.get(&(topic_id, asked.partition_index)).copied();
             let error = error.unwrap_or(ErrorCode::UnknownTopicOrPartition);

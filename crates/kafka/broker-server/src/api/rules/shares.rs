@@ -113,6 +113,7 @@ impl Guarded for alter_share_group_offsets::AlterShareGroupOffsetsRequest {
         let refused = take_refused(&mut self.topics, |topic| context.access.topic(Read, &topic.topic_name));
         let refused: Vec<_> = refused
             .into_iter()
+            .filter(|topic| !topic.partitions.is_empty())
             .map(|topic| AlterShareGroupOffsetsResponseTopic {
                 partitions: topic
                     .partitions
