@@ -303,6 +303,72 @@ fn model_calls_of_a_dropped_view_are_erased() {
     assert_only_his_call_stays(&node);
 }
 
+fn delete_records_below(node: &Node, topic: &str, offset: i64) {
+    let expired =
+        json!({ "partitions": [{ "topic": topic, "partition": 0, "offset": offset }], "version": 1 });
+    assert!(fs::write(node.directory().join("expired.json"), expired.to_string()).is_ok());
+    node.run("delete-records --offset-json-file expired.json");
+}
+
+/// Erases Ann from `people`, and returns the receipt.
+fn receipt_of_forget(node: &Node) -> String {
+    forget_with(node, "people", ["Registry", "SQL", "Connect"].map(|service| node.address(service))).1
+}
+
+#[test]
+fn model_call_of_an_expired_record_is_reported() {
+    let node = node_with_view();
+    query(&node, "drop materialized view mails");
+    add_model_calls(&node);
+    delete_records_below(&node, "people", 2);
+    node.produce("people", &format!("a={ANN}\n"));
+
+    let receipt = receipt_of_forget(&node);
+
+    assert!(receipt.contains("_ottla_model_calls (the records of people that caused them"), "{receipt}");
+    assert!(node.consume("_ottla_model_calls").contains("his review"));
+}
+
+#[test]
+fn model_call_without_a_source_record_is_erased_by_its_text_or_reported() {
+    let node = node_with_view();
+    let call = |query: &str, partition: i32, question: &str| {
+        let call = json!({ "query": query, "topic": null, "partition": partition, "offset": 0, "question": question });
+        format!("k={call}\n")
+    };
+    node.run("topics --create --topic _ottla_model_calls");
+    let calls = [call("PULL", -1, ANN), call("GONE", 0, ANN), call("GONE", 0, "a joined review")];
+    node.produce("_ottla_model_calls", &calls.concat());
+
+    let receipt = receipt_of_forget(&node);
+
+    assert_eq!(node.consume("_ottla_model_calls"), calls[2]);
+    assert!(receipt.contains("_ottla_model_calls (their query joins or repartitions"), "{receipt}");
+}
+
+#[test]
+fn model_calls_of_a_dropped_reader_of_a_result_are_erased() {
+    let node = Node::start(&[]);
+    node.run("topics --create --topic people");
+    node.sql(
+        "CREATE STREAM people (mail VARCHAR, city VARCHAR) WITH (KAFKA_TOPIC='people', VALUE_FORMAT='JSON');
+         CREATE STREAM copies WITH (KAFKA_TOPIC='copies') AS SELECT * FROM people;
+         CREATE TABLE cities AS SELECT city, COUNT(*) AS total FROM copies GROUP BY city;",
+    );
+    let person = |mail: &str, city: &str| format!("k={}\n", json!({ "mail": mail, "city": city }));
+    node.produce("people", &[person(ANN, "Oslo"), person("joe", "Rome")].concat());
+    node.totals_until("CITIES", "Rome");
+    node.sql("DROP TABLE cities DELETE TOPIC;");
+    let call =
+        json!({ "query": "GONE", "topic": "copies", "partition": 0, "offset": 0, "question": "her review" });
+    node.run("topics --create --topic _ottla_model_calls");
+    node.produce("_ottla_model_calls", &format!("k={call}\n"));
+
+    forget(&node, "people");
+
+    assert_eq!(node.consume("_ottla_model_calls"), "");
+}
+
 /// Erases the customer 42, and waits for the replicas.
 fn forget_customer(node: &Node, topics: &str) -> Ended {
     let services = format!("--sql-server {} --worker {}", node.address("SQL"), node.address("Connect"));
@@ -327,10 +393,7 @@ fn second_erasure_reaches_the_old_rows_of_a_view_that_has_discarded_its_history(
     let select = "select name, count(*) as n from customers group by 1";
     query(&node, &format!("create materialized view names as {select}"));
     query(&node, "refresh materialized view names");
-    let expired =
-        json!({ "partitions": [{ "topic": "customers", "partition": 0, "offset": 1 }], "version": 1 });
-    fs::write(node.directory().join("expired.json"), expired.to_string()).unwrap();
-    node.run("delete-records --offset-json-file expired.json");
+    delete_records_below(&node, "customers", 1);
     let first = forget_customer(&node, "customers");
     assert!(first.err.contains("discard_history"), "{first:?}");
 

@@ -106,6 +106,11 @@ impl<'a> Reader<'a> {
         Ok(Self { admin, topic, starts: offsets(admin, &partitions, OffsetSpec::Earliest).await?, ends })
     }
 
+    /// The start offset of each partition.
+    pub fn starts(&self) -> &BTreeMap<i32, Offset> {
+        &self.starts
+    }
+
     /// The high watermark of each partition.
     pub fn ends(&self) -> &BTreeMap<i32, Offset> {
         &self.ends

@@ -120,7 +120,9 @@ impl Push {
         }
         let repartitions =
             repartition_sizes(&plan, &sizes).map_err(|error| RunError::Query(error.to_string()))?;
-        let inputs = plan.inputs.len();
+
+        // After a join or a repartition, the offset of a row does not identify a record of the source.
+        let has_source_offsets = plan.inputs.len() == 1 && plan.repartitions.is_empty();
         let mut ends = BTreeMap::new();
         if self.ends_at_latest {
             let assigned: Vec<TopicPartition> = consumer.assignment().into_iter().collect();
@@ -145,7 +147,7 @@ impl Push {
             record_bytes: 1 << 10,
             problems: PushProblems::default(),
         };
-        let topic = (inputs == 1).then(|| self.planned.from.topic.clone());
+        let topic = has_source_offsets.then(|| self.planned.from.topic.clone());
         let asker = Arc::new(Asker {
             service: self.service,
             query: self.id,

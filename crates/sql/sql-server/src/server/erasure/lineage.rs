@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use ottla_forget::MODEL_CALLS;
 use ottla_forget_client::{PathStep, Search};
 use ottla_service::Caller;
 use ottla_sql::erasure::{PlanTrace, Trace};
@@ -43,9 +44,22 @@ pub(super) struct Lineage {
     pub(super) results: BTreeMap<String, Trace>,
     /// The named topics in which the tool would erase the sums of other people.
     pub(super) claimed: BTreeSet<String>,
-    /// The topics that are named or that the queries read, if the caller may erase in them.
-    erasable_inputs: BTreeSet<String>,
+    /// The topics that are named or that the queries read or write, if the caller may erase in them.
+    erasable_topics: BTreeSet<String>,
+    /// The running queries that the topics do not reach, or that have a note of their own.
+    other_queries: BTreeSet<String>,
+    /// Whether the caller may erase in the audit topic of models.
+    may_erase_calls: bool,
     pub(super) notes: Vec<String>,
+}
+
+/// Whether an erasure searches a model call.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum CallAccess {
+    Allowed,
+    /// It may come from the searched topics, but the caller lacks a permission.
+    Denied,
+    Unrelated,
 }
 
 /// The result of a terminated query.
@@ -213,13 +227,18 @@ impl Lineage {
             }
         }
         let results = results.into_iter().map(|(topic, (_, trace))| (topic, trace)).collect();
-        let mut lineage = Self { results, ..Self::default() };
+        let other_queries = queries.iter().map(|query| query.id.clone()).collect();
+        let mut lineage =
+            Self { results, other_queries, may_erase_calls: may_erase(MODEL_CALLS), ..Self::default() };
         for query in queries {
             lineage.add(query, &request.topics);
         }
+
         let inputs = lineage.queries.iter().flat_map(|query| query.plan.input_topics());
-        lineage.erasable_inputs = inputs.filter(|topic| may_erase(topic)).map(str::to_owned).collect();
-        lineage.erasable_inputs.extend(erasable);
+        let topics = inputs.chain(lineage.queries.iter().map(|query| query.sink.topic.as_str()));
+        lineage.erasable_topics = topics.filter(|topic| may_erase(topic)).map(str::to_owned).collect();
+        lineage.erasable_topics.extend(erasable);
+
         lineage.notes.sort();
         lineage.notes.dedup();
         lineage
@@ -238,6 +257,7 @@ impl Lineage {
                 } else if !result.has_mark() {
                     self.notes.push(format!("the rows of {id} (none of its columns has the searched value, so the person's rows cannot be identified)"));
                 }
+                self.other_queries.remove(id);
                 self.queries.push(query);
             }
             None if !own_topics.is_empty() => {
@@ -250,9 +270,19 @@ impl Lineage {
 
     /// Whether the erasure may search a call of a model, which a query has made for a record of a topic. Other teams may read the same
     /// topic, so READ on it gives no right to their calls.
-    pub(super) fn reaches_call(&self, query: Option<&str>, topic: Option<&str>) -> bool {
-        self.queries.iter().any(|own| Some(&*own.id) == query)
-            || topic.is_some_and(|topic| self.erasable_inputs.contains(topic))
+    pub(super) fn call_access(&self, query: Option<&str>, topic: Option<&str>) -> CallAccess {
+        if self.queries.iter().any(|own| Some(&*own.id) == query) {
+            return CallAccess::Allowed;
+        }
+
+        match topic {
+            Some(topic) if self.erasable_topics.contains(topic) => CallAccess::Allowed,
+            Some(_) => CallAccess::Unrelated,
+            None if query.is_some_and(|query| self.other_queries.contains(query)) => CallAccess::Unrelated,
+            // Nothing says which topics a pull query, a push query or a dropped join has read.
+            None if self.may_erase_calls => CallAccess::Allowed,
+            None => CallAccess::Denied,
+        }
     }
 
     pub(super) fn ids(&self) -> Vec<String> {
@@ -389,8 +419,8 @@ pub(super) mod tests {
         let lineage = lineage(&["orders"], "");
         let calls = [("VISITS", "BIG"), ("FOREIGN", "orders"), ("FOREIGN", "BIG")];
         assert_eq!(
-            calls.map(|(query, topic)| lineage.reaches_call(Some(query), Some(topic))),
-            [true, true, false]
+            calls.map(|(query, topic)| lineage.call_access(Some(query), Some(topic))),
+            [CallAccess::Allowed, CallAccess::Allowed, CallAccess::Unrelated]
         );
     }
 

@@ -11,6 +11,7 @@
 //!
 //! The searched value stays in the memory of that server.
 
+mod calls;
 mod holds;
 mod inheritance;
 mod lineage;
@@ -191,11 +192,12 @@ async fn run(
         .filter(|build| !views.is_inherited(&build.id))
         .map(|build| build.group.as_str().into());
     let held: Vec<KafkaString> = groups.iter().cloned().chain(builds).collect();
+
     // Without a query, only model calls can be found.
-    if !held.is_empty()
-        || views.has_heirs()
-        || !Findings::of(engine, lineage, request).await?.topics.is_empty()
-    {
+    let has_queries = !held.is_empty() || views.has_heirs();
+    let calls =
+        if has_queries { Findings::default() } else { Findings::of(engine, lineage, request).await? };
+    if has_queries || !calls.topics.is_empty() {
         erasure.hold(engine).await?;
         let mut until = erasure.until;
         let result = tokio::select! {
@@ -207,7 +209,10 @@ async fn run(
         };
         let result = result.and_then(|()| check_held(until));
         report.error = result.err().map(|error| error.message);
+    } else {
+        report.notes.extend(calls.notes);
     }
+
     erasure.report = Some(report.clone());
     erasure.write(engine).await?;
     if let Some(error) = report.error {

@@ -20,6 +20,7 @@ use ottla_wire::ErrorCode;
 use serde_json::Value;
 use tokio::time::{Instant, sleep};
 
+use super::calls::{self, Cause, Causes};
 use super::lineage::{Lineage, Query};
 use super::{POLL, Request, SERVERS_TIMEOUT};
 use crate::server::engine::Engine;
@@ -44,13 +45,15 @@ enum Content<'a> {
 
 /// What becomes of a record.
 #[derive(Debug, PartialEq, Eq)]
-enum Verdict {
+pub(super) enum Verdict {
     Other,
     Erase,
     /// If it is the current value of its key, this value replaces it.
     Replace(Option<Vec<u8>>),
     /// It may have the person, but stays for this reason.
     Doubt(&'static str),
+    /// A model call that stays. It is another person's only if the search could check the record that caused it.
+    DependsOn(Cause),
 }
 
 /// What was found in a topic.
@@ -74,6 +77,7 @@ impl Found {
 pub(super) struct Findings {
     pub(super) topics: Vec<Found>,
     pub(super) notes: Vec<String>,
+    causes: Causes,
 }
 
 impl Findings {
@@ -107,6 +111,13 @@ impl Findings {
             add_erased_sources(engine, &mut sources, &request.topics).await?;
             findings.search(engine, MODEL_CALLS, &Content::ModelCalls(lineage, &sources), search).await?;
         }
+
+        // After a restore, the receipt of the original erasure has these notes.
+        if !request.is_restore {
+            let causes = std::mem::take(&mut findings.causes);
+            findings.notes.extend(causes.into_notes(engine).await?);
+        }
+
         findings.topics.retain(|found| has_queries || found.records() > 0);
         Ok(findings)
     }
@@ -130,6 +141,7 @@ impl Findings {
                     match content.judge(search, partition, &record).await? {
                         Verdict::Other => {}
                         Verdict::Doubt(reason) => drop(doubts.insert(reason)),
+                        Verdict::DependsOn(cause) => self.causes.add(cause),
                         Verdict::Erase | Verdict::Replace(_) => {
                             runs.entry(partition).or_default().push(record.place);
                             if content.is_table() {
@@ -156,7 +168,7 @@ impl Findings {
             match content.judge(search, partition, &record).await? {
                 Verdict::Erase => continue,
                 Verdict::Replace(value) => record.value = value,
-                Verdict::Other | Verdict::Doubt(_) => {}
+                Verdict::Other | Verdict::Doubt(_) | Verdict::DependsOn(_) => {}
             }
             record.headers.retain(|(name, value)| {
                 !is_named(search, [name].into_iter().chain(value).map(Vec::as_slice))
@@ -479,7 +491,7 @@ impl Content<'_> {
                 });
                 return Ok(if is_found { Verdict::Erase } else { Verdict::Other });
             }
-            Self::ModelCalls(lineage, sources) => return Ok(judge_call(search, lineage, sources, &json())),
+            Self::ModelCalls(lineage, sources) => return Ok(calls::judge(search, lineage, sources, &json())),
         };
         let is_elsewhere = verdict == Verdict::Other
             && !is_text
@@ -492,39 +504,11 @@ impl Content<'_> {
     }
 }
 
-/// A call is the person's if the record that caused it is, or if its texts name the person.
-fn judge_call(search: &Search, lineage: &Lineage, sources: &SourceOffsets, call: &Value) -> Verdict {
-    let topic = call["topic"].as_str();
-    if !lineage.reaches_call(call["query"].as_str(), topic) {
-        return Verdict::Other;
-    }
-    let offsets = topic
-        .zip(call["partition"].as_i64())
-        .and_then(|(topic, partition)| sources.get(&(topic.to_owned(), partition)));
-    let is_caused = offsets
-        .zip(call["offset"].as_i64())
-        .is_some_and(|(offsets, offset)| offsets.contains(Offset(offset), LeaderEpoch::NONE));
-    let is_mentioned = ["question", "answer", "error"]
-        .iter()
-        .filter_map(|field| call[field].as_str())
-        .any(|text| search.is_mentioned(text.as_bytes()));
-    match (is_caused, is_mentioned) {
-        (false, false) => Verdict::Other,
-        (false, true) if !search.is_distinctive() => {
-            Verdict::Doubt("their texts contain the ID, which may have another meaning there")
-        }
-        _ => Verdict::Erase,
-    }
-}
-
 #[cfg(test)]
 mod tests {
-    use ottla_forget_client::Wanted;
     use ottla_record::{ProducerId, Timestamp};
-    use serde_json::json;
 
     use super::*;
-    use crate::server::erasure::lineage::tests::lineage;
 
     fn record(offset: i64, key: &str) -> ReadRecord {
         let place = Run::of_record(Offset(offset), LeaderEpoch(0));
@@ -554,20 +538,5 @@ mod tests {
         }
         let lost: Vec<i64> = rows.into_lost().iter().map(|(_, record)| record.place.last.0).collect();
         assert_eq!(lost, [2, 1]);
-    }
-
-    #[test]
-    fn call_of_a_model_goes_with_its_record_or_with_the_text() {
-        let (lineage, search) = (lineage(&["orders"], ""), Search::Text(Wanted::new("ann@example.com")));
-        let found: Offsets = [Run::of_record(Offset(7), LeaderEpoch::NONE)].into_iter().collect();
-        let sources = SourceOffsets::from([(("orders".to_owned(), 0), found)]);
-        for (offset, question, expected) in [
-            (7, "Sum up her order", Verdict::Erase),
-            (8, "Who is ann@example.com?", Verdict::Erase),
-            (8, "Who is joe@example.com?", Verdict::Other),
-        ] {
-            let call = json!({ "query": "BIG", "topic": "orders", "partition": 0, "offset": offset, "question": question });
-            assert_eq!(judge_call(&search, &lineage, &sources, &call), expected, "{call}");
-        }
     }
 }

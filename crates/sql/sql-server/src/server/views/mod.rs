@@ -35,6 +35,7 @@ pub(super) use self::catalogue::{Build, View, ViewCommand, Views};
 pub(super) use self::history::inherits_compacted;
 use self::progress::until_caught_up;
 pub(super) use self::progress::until_swapped;
+pub(super) use self::statements::topic_settings;
 pub(super) use self::supervisor::{heir_for_erasure, rebuild_for_erasure, rebuild_without, supervise};
 use super::engine::Engine;
 use super::error::ApiError;

@@ -500,7 +500,7 @@ async fn is_compacted(admin: &Admin, topic: &str) -> bool {
 }
 
 /// Empty if they cannot be read.
-pub(super) async fn topic_settings(admin: &Admin, topic: &str) -> BTreeMap<String, String> {
+pub(in crate::server) async fn topic_settings(admin: &Admin, topic: &str) -> BTreeMap<String, String> {
     let resources = [ConfigResource::new(ConfigResourceType::Topic, topic)];
     let entries = admin
         .describe_configs(&resources, &DescribeConfigsOptions::default())

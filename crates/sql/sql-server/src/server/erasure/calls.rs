@@ -1,0 +1,200 @@
+//! Decides which model calls in the audit topic belong to the person.
+//!
+//! A call has the offset of the record that caused it, and the texts that were sent and received. The audit topic often outlives that
+//! record. Such a call may be the person's although no search can prove it, so the receipt reports it.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use ottla_client::admin::TopicDescription;
+use ottla_forget::MODEL_CALLS;
+use ottla_forget_client::{Reader, Search};
+use ottla_record::{LeaderEpoch, Offset};
+use serde_json::Value;
+
+use super::lineage::{CallAccess, Lineage};
+use super::scan::{SourceOffsets, Verdict, describe};
+use crate::server::engine::Engine;
+use crate::server::error::ApiError;
+use crate::server::views::topic_settings;
+
+const REMEDY: &str =
+    "search for the person's other identifiers with --text, and use AUDIT='hashes' to store no texts";
+
+/// The record that caused a call.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Cause {
+    /// The search has not found the person in this record, if it still exists.
+    Record { topic: String, partition: i32, offset: Offset },
+    /// The call does not identify it.
+    Unknown,
+}
+
+/// A call is the person's if the record that caused it is, or if its texts name the person.
+pub(super) fn judge(search: &Search, lineage: &Lineage, sources: &SourceOffsets, call: &Value) -> Verdict {
+    let topic = call["topic"].as_str();
+    let has_texts = !call["question"].is_null() || !call["answer"].is_null();
+    match lineage.call_access(call["query"].as_str(), topic) {
+        CallAccess::Allowed => {}
+        CallAccess::Denied if has_texts => {
+            return Verdict::Doubt(
+                "they have no source topic; searching them requires READ and DELETE on the topic itself",
+            );
+        }
+        CallAccess::Denied | CallAccess::Unrelated => return Verdict::Other,
+    }
+
+    let partition = call["partition"].as_i64().and_then(|partition| i32::try_from(partition).ok());
+    let place = topic.zip(partition).zip(call["offset"].as_i64().map(Offset));
+    let is_caused = place.is_some_and(|((topic, partition), offset)| {
+        let found = sources.get(&(topic.to_owned(), partition.into()));
+        found.is_some_and(|found| found.contains(offset, LeaderEpoch::NONE))
+    });
+    let is_mentioned = ["question", "answer", "error"]
+        .iter()
+        .filter_map(|field| call[field].as_str())
+        .any(|text| search.is_mentioned(text.as_bytes()));
+
+    // The text of a pull query comes from its statement, not from a record.
+    let is_pull_query = partition.is_some_and(|partition| partition < 0);
+    if is_caused || is_mentioned && search.is_distinctive() {
+        Verdict::Erase
+    } else if is_mentioned {
+        Verdict::Doubt("their texts contain the ID, which may have another meaning there")
+    } else if !has_texts || is_pull_query {
+        Verdict::Other
+    } else {
+        Verdict::DependsOn(place.map_or(Cause::Unknown, |((topic, partition), offset)| Cause::Record {
+            topic: topic.to_owned(),
+            partition,
+            offset,
+        }))
+    }
+}
+
+/// The offsets of some records of a topic, by partition.
+type Records = BTreeMap<i32, BTreeSet<Offset>>;
+
+/// The causes of the calls that stay.
+#[derive(Debug, Default)]
+pub(super) struct Causes {
+    topics: BTreeMap<String, Records>,
+    has_unknown: bool,
+}
+
+impl Causes {
+    pub(super) fn add(&mut self, cause: Cause) {
+        match cause {
+            Cause::Record { topic, partition, offset } => {
+                self.topics.entry(topic).or_default().entry(partition).or_default().insert(offset);
+            }
+            Cause::Unknown => self.has_unknown = true,
+        }
+    }
+
+    /// The notes about calls whose cause the search could not check.
+    pub(super) async fn into_notes(self, engine: &Engine) -> Result<Vec<String>, ApiError> {
+        let note = |reason: &str| format!("some records of {MODEL_CALLS} ({reason}; {REMEDY})");
+        let mut notes = Vec::new();
+        if self.has_unknown {
+            notes.push(note(
+                "their query joins or repartitions records, so they do not identify whose record caused them",
+            ));
+        }
+
+        for (name, records) in self.topics {
+            let are_retained = match describe(engine, &name).await? {
+                Some(topic) => has_all(engine, &topic, records).await?,
+                None => false,
+            };
+            if !are_retained {
+                notes.push(note(&format!(
+                    "the records of {name} that caused them no longer exist, so they may be the person's"
+                )));
+            }
+        }
+        Ok(notes)
+    }
+}
+
+/// Whether neither retention nor compaction has removed any of these records.
+async fn has_all(engine: &Engine, topic: &TopicDescription, mut records: Records) -> Result<bool, ApiError> {
+    let reader = Reader::open(engine.admin(), topic).await?;
+    if !are_within(&records, reader.starts(), reader.ends()) {
+        return Ok(false);
+    }
+
+    let settings = topic_settings(engine.admin(), &topic.name).await;
+    if settings.get("cleanup.policy").is_some_and(|policy| !policy.contains("compact")) {
+        return Ok(true);
+    }
+
+    let mut pass = reader.leaders();
+    while let Some(batch) = pass.next().await? {
+        let Some(unseen) = records.get_mut(&batch.partition) else { continue };
+        for record in &batch.records {
+            unseen.remove(&record.place.last);
+        }
+    }
+    Ok(records.values().all(BTreeSet::is_empty))
+}
+
+/// An offset beyond the end belongs to an earlier topic with the same name.
+fn are_within(records: &Records, starts: &BTreeMap<i32, Offset>, ends: &BTreeMap<i32, Offset>) -> bool {
+    records.iter().all(|(partition, offsets)| {
+        let range = starts.get(partition).zip(ends.get(partition));
+        range.is_some_and(|(start, end)| offsets.iter().all(|offset| (start..end).contains(&offset)))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use ottla_forget::{Offsets, Run};
+    use ottla_forget_client::Wanted;
+    use serde_json::json;
+
+    use super::*;
+    use crate::server::erasure::lineage::tests::lineage;
+
+    /// Searches for Ann, who is in the record 7 of `orders`.
+    fn verdict(call: &Value) -> Verdict {
+        let search = Search::Text(Wanted::new("ann@example.com"));
+        let found: Offsets = [Run::of_record(Offset(7), LeaderEpoch::NONE)].into_iter().collect();
+        let sources = SourceOffsets::from([(("orders".to_owned(), 0), found)]);
+        judge(&search, &lineage(&["orders"], ""), &sources, call)
+    }
+
+    #[test]
+    fn call_of_a_model_goes_with_its_record_or_with_the_text() {
+        let cause = Cause::Record { topic: "orders".to_owned(), partition: 0, offset: Offset(8) };
+        for (offset, question, expected) in [
+            (7, Some("Sum up her order"), Verdict::Erase),
+            (8, Some("Who is ann@example.com?"), Verdict::Erase),
+            (8, Some("Who is joe@example.com?"), Verdict::DependsOn(cause)),
+            (8, None, Verdict::Other),
+        ] {
+            let call = json!({ "query": "BIG", "topic": "orders", "partition": 0, "offset": offset, "question": question });
+            assert_eq!(verdict(&call), expected, "{call}");
+        }
+    }
+
+    #[test]
+    fn call_without_a_topic_is_reported_unless_its_query_is_unrelated() {
+        let call =
+            |query: &str| json!({ "query": query, "partition": 0, "offset": 7, "question": "A review" });
+        assert_eq!(verdict(&call("VISITS")), Verdict::DependsOn(Cause::Unknown));
+        assert_eq!(verdict(&call("OTHER")), Verdict::Other);
+        assert!(
+            matches!(verdict(&call("GONE")), Verdict::Doubt(reason) if reason.contains("READ and DELETE"))
+        );
+    }
+
+    #[test]
+    fn records_outside_the_range_of_their_partition_are_missing() {
+        let starts = BTreeMap::from([(0, Offset(5))]);
+        let ends = BTreeMap::from([(0, Offset(9))]);
+        let exists = |(partition, offset)| {
+            are_within(&Records::from([(partition, [Offset(offset)].into())]), &starts, &ends)
+        };
+        assert_eq!([(0, 4), (0, 5), (0, 8), (0, 9), (1, 5)].map(exists), [false, true, true, false, false]);
+    }
+}
