@@ -338,6 +338,10 @@ fn model_call_without_a_source_record_is_erased_by_its_text_or_reported() {
     };
     node.run("topics --create --topic _ottla_model_calls");
     let calls = [call("PULL", -1, ANN), call("GONE", 0, ANN), call("GONE", 0, "a joined review")];
+    let of_deleted_topic =
+        json!({ "query": "GONE", "topic": "deleted", "partition": 0, "offset": 0, "question": ANN });
+    let of_view = json!({ "query": "GONE", "topic": "mails", "partition": 0, "offset": 0, "question": ANN });
+    node.produce("_ottla_model_calls", &format!("k={of_deleted_topic}\nk={of_view}\n"));
     node.produce("_ottla_model_calls", &calls.concat());
 
     let receipt = receipt_of_forget(&node);

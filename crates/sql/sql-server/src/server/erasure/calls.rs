@@ -29,45 +29,68 @@ pub(super) enum Cause {
     Unknown,
 }
 
-/// A call is the person's if the record that caused it is, or if its texts name the person.
-pub(super) fn judge(search: &Search, lineage: &Lineage, sources: &SourceOffsets, call: &Value) -> Verdict {
-    let topic = call["topic"].as_str();
-    let has_texts = !call["question"].is_null() || !call["answer"].is_null();
-    match lineage.call_access(call["query"].as_str(), topic) {
-        CallAccess::Allowed => {}
-        CallAccess::Denied if has_texts => {
-            return Verdict::Doubt(
-                "they have no source topic; searching them requires READ and DELETE on the topic itself",
-            );
+/// What an erasure knows about the origins of calls.
+pub(super) struct CallSearch<'a> {
+    pub(super) lineage: &'a Lineage,
+    /// The id of this deployment. Others write to the same audit topic, and their queries may have the same ids.
+    pub(super) service: &'a str,
+    pub(super) sources: SourceOffsets,
+    /// All topics of the cluster.
+    pub(super) topics: BTreeSet<String>,
+}
+
+impl CallSearch<'_> {
+    /// A call is the person's if the record that caused it is, or if its texts name the person.
+    pub(super) fn judge(&self, search: &Search, call: &Value) -> Verdict {
+        let is_own = call["service"].as_str().is_none_or(|service| service == self.service);
+        let query = call["query"].as_str().filter(|_| is_own);
+        let topic = call["topic"].as_str();
+        let has_texts = !call["question"].is_null() || !call["answer"].is_null();
+        match self.lineage.call_access(query, topic.filter(|topic| self.topics.contains(*topic))) {
+            CallAccess::Allowed => {}
+            CallAccess::Denied if has_texts => {
+                return Verdict::Doubt(
+                    "they have no source topic; searching them requires READ and DELETE on the topic itself",
+                );
+            }
+            CallAccess::Denied | CallAccess::Unrelated => return Verdict::Other,
         }
-        CallAccess::Denied | CallAccess::Unrelated => return Verdict::Other,
-    }
 
-    let partition = call["partition"].as_i64().and_then(|partition| i32::try_from(partition).ok());
-    let place = topic.zip(partition).zip(call["offset"].as_i64().map(Offset));
-    let is_caused = place.is_some_and(|((topic, partition), offset)| {
-        let found = sources.get(&(topic.to_owned(), partition.into()));
-        found.is_some_and(|found| found.contains(offset, LeaderEpoch::NONE))
-    });
-    let is_mentioned = ["question", "answer", "error"]
-        .iter()
-        .filter_map(|field| call[field].as_str())
-        .any(|text| search.is_mentioned(text.as_bytes()));
+        let partition = call["partition"].as_i64().and_then(|partition| i32::try_from(partition).ok());
+        let place = topic.zip(partition).zip(call["offset"].as_i64().map(Offset));
+        let is_caused = place.is_some_and(|((topic, partition), offset)| {
+            let found = self.sources.get(&(topic.to_owned(), partition.into()));
+            found.is_some_and(|found| found.contains(offset, LeaderEpoch::NONE))
+        });
+        let is_mentioned = ["question", "answer", "error"]
+            .iter()
+            .filter_map(|field| call[field].as_str())
+            .any(|text| search.is_mentioned(text.as_bytes()));
+        if is_caused || is_mentioned && search.is_distinctive() {
+            return Verdict::Erase;
+        }
+        if is_mentioned {
+            return Verdict::Doubt("their texts contain the ID, which may have another meaning there");
+        }
 
-    // The text of a pull query comes from its statement, not from a record.
-    let is_pull_query = partition.is_some_and(|partition| partition < 0);
-    if is_caused || is_mentioned && search.is_distinctive() {
-        Verdict::Erase
-    } else if is_mentioned {
-        Verdict::Doubt("their texts contain the ID, which may have another meaning there")
-    } else if !has_texts || is_pull_query {
-        Verdict::Other
-    } else {
-        Verdict::DependsOn(place.map_or(Cause::Unknown, |((topic, partition), offset)| Cause::Record {
-            topic: topic.to_owned(),
-            partition,
-            offset,
-        }))
+        // The text of a pull query comes from its statement, not from a record.
+        let is_pull_query = partition.is_some_and(|partition| partition < 0);
+        match place {
+            _ if !has_texts || is_pull_query => Verdict::Other,
+            None => Verdict::DependsOn(Cause::Unknown),
+            Some(((topic, partition), offset))
+                if self.lineage.searches(topic) || !self.topics.contains(topic) =>
+            {
+                Verdict::DependsOn(Cause::Record { topic: topic.to_owned(), partition, offset })
+            }
+            Some(((topic, _), _)) if self.lineage.views.iter().any(|view| view.name() == topic) => {
+                Verdict::Doubt(
+                    "they were made for the rows of a view; search for the person's other identifiers with --text",
+                )
+            }
+            // The other side of a join.
+            Some(_) => Verdict::Other,
+        }
     }
 }
 
@@ -160,7 +183,9 @@ mod tests {
         let search = Search::Text(Wanted::new("ann@example.com"));
         let found: Offsets = [Run::of_record(Offset(7), LeaderEpoch::NONE)].into_iter().collect();
         let sources = SourceOffsets::from([(("orders".to_owned(), 0), found)]);
-        judge(&search, &lineage(&["orders"], ""), &sources, call)
+        let topics = ["orders", "clicks", "BIG"].map(str::to_owned).into();
+        CallSearch { lineage: &lineage(&["orders"], ""), service: "default_", sources, topics }
+            .judge(&search, call)
     }
 
     #[test]
@@ -186,6 +211,22 @@ mod tests {
         assert!(
             matches!(verdict(&call("GONE")), Verdict::Doubt(reason) if reason.contains("READ and DELETE"))
         );
+    }
+
+    #[test]
+    fn query_of_another_deployment_is_not_taken_for_one_of_this() {
+        let call = |service: &str| json!({ "service": service, "query": "BIG", "topic": "clicks", "question": "ann@example.com" });
+        assert_eq!(verdict(&call("default_")), Verdict::Erase);
+        assert_eq!(verdict(&call("staging_")), Verdict::Other);
+    }
+
+    #[test]
+    fn only_a_searched_or_deleted_topic_can_cause_a_warning() {
+        let warns = |topic: &str| {
+            let call = json!({ "query": "VISITS", "topic": topic, "partition": 0, "offset": 1, "question": "A review" });
+            verdict(&call) != Verdict::Other
+        };
+        assert_eq!(["orders", "BIG", "deleted", "clicks"].map(warns), [true, true, true, false]);
     }
 
     #[test]

@@ -46,6 +46,7 @@ pub(super) struct Lineage {
     pub(super) claimed: BTreeSet<String>,
     /// The topics that are named or that the queries read or write, if the caller may erase in them.
     erasable_topics: BTreeSet<String>,
+    named: BTreeSet<String>,
     /// The running queries that the topics do not reach, or that have a note of their own.
     other_queries: BTreeSet<String>,
     /// Whether the caller may erase in the audit topic of models.
@@ -170,6 +171,7 @@ impl Lineage {
             if !named.contains(name) && running.iter().any(reads_it) {
                 self.notes.push(format!("the queries that read the view {name} (add it to --topics)"));
             }
+            self.erasable_topics.insert(name.to_owned());
             self.views.push(view);
         }
 
@@ -238,6 +240,7 @@ impl Lineage {
         let topics = inputs.chain(lineage.queries.iter().map(|query| query.sink.topic.as_str()));
         lineage.erasable_topics = topics.filter(|topic| may_erase(topic)).map(str::to_owned).collect();
         lineage.erasable_topics.extend(erasable);
+        lineage.named.clone_from(&request.topics);
 
         lineage.notes.sort();
         lineage.notes.dedup();
@@ -268,6 +271,11 @@ impl Lineage {
         self.claimed.extend(own_topics);
     }
 
+    /// Whether the tool or this server looks for the person's records in a topic.
+    pub(super) fn searches(&self, topic: &str) -> bool {
+        self.named.contains(topic) || self.results.get(topic).is_some_and(|trace| trace.is_reached)
+    }
+
     /// Whether the erasure may search a call of a model, which a query has made for a record of a topic. Other teams may read the same
     /// topic, so READ on it gives no right to their calls.
     pub(super) fn call_access(&self, query: Option<&str>, topic: Option<&str>) -> CallAccess {
@@ -279,7 +287,7 @@ impl Lineage {
             Some(topic) if self.erasable_topics.contains(topic) => CallAccess::Allowed,
             Some(_) => CallAccess::Unrelated,
             None if query.is_some_and(|query| self.other_queries.contains(query)) => CallAccess::Unrelated,
-            // Nothing says which topics a pull query, a push query or a dropped join has read.
+            // Nothing says where the data of a pull query, of a dropped join or of a deleted topic came from.
             None if self.may_erase_calls => CallAccess::Allowed,
             None => CallAccess::Denied,
         }

@@ -20,7 +20,7 @@ use ottla_wire::ErrorCode;
 use serde_json::Value;
 use tokio::time::{Instant, sleep};
 
-use super::calls::{self, Cause, Causes};
+use super::calls::{CallSearch, Cause, Causes};
 use super::lineage::{Lineage, Query};
 use super::{POLL, Request, SERVERS_TIMEOUT};
 use crate::server::engine::Engine;
@@ -40,7 +40,7 @@ enum Content<'a> {
     /// The rows for which a model had no answer.
     DeadLetters(&'a Query),
     ProcessingLog(&'a Lineage),
-    ModelCalls(&'a Lineage, &'a SourceOffsets),
+    ModelCalls(CallSearch<'a>),
 }
 
 /// What becomes of a record.
@@ -109,7 +109,11 @@ impl Findings {
         // Model calls outlive the query that has made them.
         if describe(engine, MODEL_CALLS).await?.is_some() {
             add_erased_sources(engine, &mut sources, &request.topics).await?;
-            findings.search(engine, MODEL_CALLS, &Content::ModelCalls(lineage, &sources), search).await?;
+            let topics = engine.admin().list_topics().await;
+            let topics = topics.map_err(|error| ApiError::of_kafka("list the topics", &error))?;
+            let topics = topics.iter().map(|topic| topic.name.to_string()).collect();
+            let calls = CallSearch { lineage, service: &engine.config().service_id, sources, topics };
+            findings.search(engine, MODEL_CALLS, &Content::ModelCalls(calls), search).await?;
         }
 
         // After a restore, the receipt of the original erasure has these notes.
@@ -491,7 +495,7 @@ impl Content<'_> {
                 });
                 return Ok(if is_found { Verdict::Erase } else { Verdict::Other });
             }
-            Self::ModelCalls(lineage, sources) => return Ok(calls::judge(search, lineage, sources, &json())),
+            Self::ModelCalls(calls) => return Ok(calls.judge(search, &json())),
         };
         let is_elsewhere = verdict == Verdict::Other
             && !is_text
