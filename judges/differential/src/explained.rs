@@ -221,6 +221,14 @@ const FROM_BOTH: &[Explained] = &[
         why: "Apache Kafka never answers a request that names a resource twice",
     },
     Explained {
+        script: RANDOM,
+        api: "DescribeShareGroupOffsets",
+        path: "",
+        kafka: "silence",
+        ottla: "{\"throttleTimeMs\":0,*",
+        why: "Apache Kafka never answers for some partitions that are not there; ours returns no offset for them",
+    },
+    Explained {
         script: ALTERED,
         api: "DescribeShareGroupOffsets",
         path: "",

@@ -202,6 +202,9 @@ fn share_offsets(play: &mut Play<'_, '_>) -> anyhow::Result<()> {
     play.ask(ShareGroupDescribe, json!({ "groupIds": ["new@"] }))?;
     let without_partitions = ["t@", "none@"].map(|topic| json!({ "topicName": topic, "partitions": [] }));
     play.ask(AlterShareGroupOffsets, json!({ "groupId": "new@", "topics": without_partitions }))?;
+    play.ask(DeleteShareGroupOffsets, delete("new@"))?;
+    play.ask(DescribeShareGroupOffsets, describe("new@", &Value::Null))?;
+    play.ask(DeleteGroups, json!({ "groupsNames": ["new@"] }))?;
     play.ask(DeleteGroups, json!({ "groupsNames": ["g@"] }))?;
     Ok(())
 }
