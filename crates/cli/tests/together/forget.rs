@@ -330,6 +330,20 @@ fn model_call_of_an_expired_record_is_reported() {
 }
 
 #[test]
+fn model_call_for_an_earlier_topic_of_the_same_name_is_reported() {
+    let node = node_with_view();
+    let earlier = "AQEBAQEBAQEBAQEBAQEBAQ";
+    let call = json!({ "topic": "people", "topicId": earlier, "partition": 0, "offset": 0, "question": "his review" });
+    node.run("topics --create --topic _ottla_model_calls");
+    node.produce("_ottla_model_calls", &format!("k={call}\n"));
+
+    let receipt = receipt_of_forget(&node);
+
+    assert!(node.consume("_ottla_model_calls").contains("his review"));
+    assert!(receipt.contains("_ottla_model_calls (the records of people that caused them"), "{receipt}");
+}
+
+#[test]
 fn model_call_without_a_source_record_is_erased_by_its_text_or_reported() {
     let node = node_with_view();
     let call = |query: &str, partition: i32, question: &str| {

@@ -151,6 +151,7 @@ impl Push {
         let asker = Arc::new(Asker {
             service: self.service,
             query: self.id,
+            topic_id: topic.as_deref().and_then(|topic| sources.id_of(topic)),
             topic,
             partition: 0,
             hides_texts: false,

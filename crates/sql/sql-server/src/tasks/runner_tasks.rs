@@ -654,10 +654,12 @@ impl RunnerTasks {
     async fn write_with_answers(&mut self, number: i32, rows: Vec<Row>) -> Result<(), RunError> {
         let job = Arc::clone(&self.job);
         job.check_rights()?;
+        let topic = (job.topics.len() == 1).then(|| job.topics[0].clone());
         let asker = Arc::new(Asker {
             service: job.service.clone(),
             query: job.query_id.clone(),
-            topic: (job.topics.len() == 1).then(|| job.topics[0].clone()),
+            topic_id: topic.as_deref().map(|topic| self.topics.of(topic).id),
+            topic,
             partition: number,
             hides_texts: false,
         });

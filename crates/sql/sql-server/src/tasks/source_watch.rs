@@ -59,6 +59,10 @@ impl SourceWatch {
         Ok(())
     }
 
+    pub(crate) fn id_of(&self, topic: &str) -> Option<Uuid> {
+        self.0.iter().find(|watched| *watched.name == *topic).map(|watched| watched.id)
+    }
+
     /// Must follow each poll, before its records are used. Assigns new partitions, and returns warnings about deleted records.
     pub(crate) async fn check(&mut self, consumer: &mut Consumer) -> Result<Vec<String>, SourceError> {
         let cluster = consumer.client().metadata().cluster();

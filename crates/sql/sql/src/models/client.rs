@@ -300,6 +300,7 @@ impl Models {
                 service: models.audit.service().to_owned(),
                 query: PULL_QUERY.to_owned(),
                 topic: None,
+                topic_id: None,
                 partition: -1,
                 hides_texts: false,
             };

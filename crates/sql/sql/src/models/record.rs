@@ -1,5 +1,6 @@
 //! The records of the audit topic: each question with its answer, and what it cost.
 
+use ottla_wire::Uuid;
 use serde_json::{Value as Json, json};
 use sha2::{Digest as _, Sha256};
 
@@ -15,6 +16,8 @@ pub struct Asker {
     pub query: String,
     /// The topic of the row; `None` if the query reads several.
     pub topic: Option<String>,
+    /// The id of that topic. An erasure must not apply the offsets of a later topic with the same name to the call.
+    pub topic_id: Option<Uuid>,
     /// It is -1 for a query whose user waits.
     pub partition: i32,
     /// Whether the audit topic gets only hashes, since an erasure could not tell whose record a text comes from.
@@ -64,6 +67,7 @@ pub(crate) fn to_json(definition: &Definition, asker: &Asker, call: &Call, time:
         "query": asker.query, "topic": asker.topic, "partition": asker.partition, "offset": call.offset,
         "hash": call.hash, "question": keeps_text.then_some(&call.question), "answer": answer, "error": error,
         "tokens": call.tokens, "milliseconds": call.milliseconds,
+        "topicId": asker.topic_id.map(|id| id.to_string()),
     })
 }
 
@@ -110,6 +114,7 @@ mod tests {
             service: "default_".to_owned(),
             query: "CSAS_SHORT_3".to_owned(),
             topic,
+            topic_id: Some(Uuid([1; 16])),
             partition: 2,
             hides_texts: false,
         }
@@ -130,7 +135,7 @@ mod tests {
     fn record_with_all_fields() {
         assert_eq!(
             record(Audit::Full, Outcome::Answer(Value::text("Short"))).to_string(),
-            r#"{"time":"2026-12-23T04:36:10.123Z","service":"default_","model":"SUMS","provider":"anthropic","query":"CSAS_SHORT_3","topic":"notes","partition":2,"offset":17,"hash":"c0ffee","question":"Long \"text\"","answer":"Short","error":null,"tokens":9,"milliseconds":840}"#
+            r#"{"time":"2026-12-23T04:36:10.123Z","service":"default_","model":"SUMS","provider":"anthropic","query":"CSAS_SHORT_3","topic":"notes","partition":2,"offset":17,"hash":"c0ffee","question":"Long \"text\"","answer":"Short","error":null,"tokens":9,"milliseconds":840,"topicId":"AQEBAQEBAQEBAQEBAQEBAQ"}"#
         );
     }
 

@@ -5,10 +5,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use ottla_client::admin::TopicDescription;
+use ottla_client::admin::{TopicDescription, TopicListing};
 use ottla_forget::MODEL_CALLS;
 use ottla_forget_client::{Reader, Search};
 use ottla_record::{LeaderEpoch, Offset};
+use ottla_service::topic_identity;
+use ottla_wire::Uuid;
 use serde_json::Value;
 
 use super::lineage::{CallAccess, Lineage};
@@ -25,29 +27,58 @@ const REMEDY: &str =
 pub(super) enum Cause {
     /// The search has not found the person in this record, if it still exists.
     Record { topic: String, partition: i32, offset: Offset },
+    /// It was in this topic, which has been deleted since.
+    Deleted(String),
     /// The call does not identify it.
     Unknown,
 }
 
 /// What an erasure knows about the origins of calls.
 pub(super) struct CallSearch<'a> {
-    pub(super) lineage: &'a Lineage,
+    lineage: &'a Lineage,
     /// The id of this deployment. Others write to the same audit topic, and their queries may have the same ids.
-    pub(super) service: &'a str,
-    pub(super) sources: SourceOffsets,
-    /// All topics of the cluster.
-    pub(super) topics: BTreeSet<String>,
+    service: &'a str,
+    sources: SourceOffsets,
+    /// All topics of the cluster, with the id that their calls must have. A mirrored or restored topic has none, since it has kept
+    /// the offsets of its original.
+    topics: BTreeMap<String, Option<Uuid>>,
 }
 
-impl CallSearch<'_> {
+impl<'a> CallSearch<'a> {
+    pub(super) async fn new(
+        engine: &'a Engine,
+        lineage: &'a Lineage,
+        sources: SourceOffsets,
+    ) -> Result<Self, ApiError> {
+        let failed = |error| ApiError::of_kafka("list the topics", &error);
+        let mut topics = BTreeMap::new();
+        for TopicListing { name, id, .. } in engine.admin().list_topics().await.map_err(failed)? {
+            let identity = match lineage.searches(&name) {
+                true => topic_identity(engine.admin(), &name).await.map_err(failed)?,
+                false => None,
+            };
+            let is_original = identity.is_some_and(|identity| identity.origin.is_none());
+            topics.insert(name.to_string(), is_original.then_some(id));
+        }
+        Ok(Self { lineage, service: &engine.config().service_id, sources, topics })
+    }
+
+    /// The topic of a call, unless it was deleted since. Calls of earlier releases have no topic id.
+    fn existing_topic<'c>(&self, call: &'c Value) -> Option<&'c str> {
+        let topic = call["topic"].as_str()?;
+        let recorded = call["topicId"].as_str().and_then(|id| id.parse::<Uuid>().ok());
+        self.topics.get(topic)?.zip(recorded).is_none_or(|(id, recorded)| id == recorded).then_some(topic)
+    }
+
     /// A call is the person's if the record that caused it is, or if its texts name the person.
     pub(super) fn judge(&self, search: &Search, call: &Value) -> Verdict {
         let is_own = call["service"].as_str().is_none_or(|service| service == self.service);
         let query = call["query"].as_str().filter(|_| is_own);
-        let topic = call["topic"].as_str();
+        let topic = self.existing_topic(call);
         let has_texts = !call["question"].is_null() || !call["answer"].is_null();
-        match self.lineage.call_access(query, topic.filter(|topic| self.topics.contains(*topic))) {
-            CallAccess::Allowed => {}
+        let access = self.lineage.call_access(query, topic);
+        match access {
+            CallAccess::Allowed | CallAccess::ByOffset => {}
             CallAccess::Denied if has_texts => {
                 return Verdict::Doubt(
                     "they have no source topic; searching them requires READ and DELETE on the topic itself",
@@ -62,10 +93,9 @@ impl CallSearch<'_> {
             let found = self.sources.get(&(topic.to_owned(), partition.into()));
             found.is_some_and(|found| found.contains(offset, LeaderEpoch::NONE))
         });
-        let is_mentioned = ["question", "answer", "error"]
-            .iter()
-            .filter_map(|field| call[field].as_str())
-            .any(|text| search.is_mentioned(text.as_bytes()));
+        let mut texts = ["question", "answer", "error"].iter().filter_map(|field| call[field].as_str());
+        let is_mentioned =
+            access == CallAccess::Allowed && texts.any(|text| search.is_mentioned(text.as_bytes()));
         if is_caused || is_mentioned && search.is_distinctive() {
             return Verdict::Erase;
         }
@@ -77,10 +107,10 @@ impl CallSearch<'_> {
         let is_pull_query = partition.is_some_and(|partition| partition < 0);
         match place {
             _ if !has_texts || is_pull_query => Verdict::Other,
-            None => Verdict::DependsOn(Cause::Unknown),
-            Some(((topic, partition), offset))
-                if self.lineage.searches(topic) || !self.topics.contains(topic) =>
-            {
+            None => Verdict::DependsOn(
+                call["topic"].as_str().map_or(Cause::Unknown, |topic| Cause::Deleted(topic.to_owned())),
+            ),
+            Some(((topic, partition), offset)) if self.lineage.searches(topic) => {
                 Verdict::DependsOn(Cause::Record { topic: topic.to_owned(), partition, offset })
             }
             Some(((topic, _), _)) if self.lineage.views.iter().any(|view| view.name() == topic) => {
@@ -101,6 +131,8 @@ type Records = BTreeMap<i32, BTreeSet<Offset>>;
 #[derive(Debug, Default)]
 pub(super) struct Causes {
     topics: BTreeMap<String, Records>,
+    /// The topics that have lost some of them.
+    incomplete: BTreeSet<String>,
     has_unknown: bool,
 }
 
@@ -110,12 +142,13 @@ impl Causes {
             Cause::Record { topic, partition, offset } => {
                 self.topics.entry(topic).or_default().entry(partition).or_default().insert(offset);
             }
+            Cause::Deleted(topic) => drop(self.incomplete.insert(topic)),
             Cause::Unknown => self.has_unknown = true,
         }
     }
 
     /// The notes about calls whose cause the search could not check.
-    pub(super) async fn into_notes(self, engine: &Engine) -> Result<Vec<String>, ApiError> {
+    pub(super) async fn into_notes(mut self, engine: &Engine) -> Result<Vec<String>, ApiError> {
         let note = |reason: &str| format!("some records of {MODEL_CALLS} ({reason}; {REMEDY})");
         let mut notes = Vec::new();
         if self.has_unknown {
@@ -129,12 +162,14 @@ impl Causes {
                 Some(topic) => has_all(engine, &topic, records).await?,
                 None => false,
             };
-            if !are_retained {
-                notes.push(note(&format!(
-                    "the records of {name} that caused them no longer exist, so they may be the person's"
-                )));
-            }
+            self.incomplete.extend((!are_retained).then_some(name));
         }
+
+        notes.extend(self.incomplete.iter().map(|name| {
+            note(&format!(
+                "the records of {name} that caused them no longer exist, so they may be the person's"
+            ))
+        }));
         Ok(notes)
     }
 }
@@ -183,7 +218,7 @@ mod tests {
         let search = Search::Text(Wanted::new("ann@example.com"));
         let found: Offsets = [Run::of_record(Offset(7), LeaderEpoch::NONE)].into_iter().collect();
         let sources = SourceOffsets::from([(("orders".to_owned(), 0), found)]);
-        let topics = ["orders", "clicks", "BIG"].map(str::to_owned).into();
+        let topics = ["orders", "clicks", "BIG"].map(|topic| (topic.to_owned(), Some(Uuid([1; 16])))).into();
         CallSearch { lineage: &lineage(&["orders"], ""), service: "default_", sources, topics }
             .judge(&search, call)
     }
@@ -218,6 +253,28 @@ mod tests {
         let call = |service: &str| json!({ "service": service, "query": "BIG", "topic": "clicks", "question": "ann@example.com" });
         assert_eq!(verdict(&call("default_")), Verdict::Erase);
         assert_eq!(verdict(&call("staging_")), Verdict::Other);
+    }
+
+    #[test]
+    fn permission_on_the_source_does_not_reveal_the_texts_of_a_foreign_query() {
+        let call = |offset: i64, question: &str| {
+            verdict(
+                &json!({ "query": "FOREIGN", "topic": "orders", "partition": 0, "offset": offset, "question": question }),
+            )
+        };
+        assert_eq!(call(7, "A review"), Verdict::Erase);
+        assert_eq!(call(8, "ann@example.com"), call(8, "A review"));
+    }
+
+    #[test]
+    fn offset_of_an_earlier_topic_does_not_match() {
+        let call = |id: Uuid| {
+            verdict(
+                &json!({ "query": "BIG", "topic": "orders", "topicId": id.to_string(), "partition": 0, "offset": 7, "question": "A review" }),
+            )
+        };
+        assert_eq!(call(Uuid([1; 16])), Verdict::Erase);
+        assert_eq!(call(Uuid([2; 16])), Verdict::DependsOn(Cause::Deleted("orders".to_owned())));
     }
 
     #[test]

@@ -58,6 +58,8 @@ pub(super) struct Lineage {
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum CallAccess {
     Allowed,
+    /// The caller may erase its source record, but must not learn from the matches what another team's prompts contain.
+    ByOffset,
     /// It may come from the searched topics, but the caller lacks a permission.
     Denied,
     Unrelated,
@@ -284,8 +286,9 @@ impl Lineage {
         }
 
         match topic {
-            Some(topic) if self.erasable_topics.contains(topic) => CallAccess::Allowed,
-            Some(_) => CallAccess::Unrelated,
+            Some(topic) if !self.erasable_topics.contains(topic) => CallAccess::Unrelated,
+            Some(_) if self.may_erase_calls => CallAccess::Allowed,
+            Some(_) => CallAccess::ByOffset,
             None if query.is_some_and(|query| self.other_queries.contains(query)) => CallAccess::Unrelated,
             // Nothing says where the data of a pull query, of a dropped join or of a deleted topic came from.
             None if self.may_erase_calls => CallAccess::Allowed,
@@ -428,7 +431,7 @@ pub(super) mod tests {
         let calls = [("VISITS", "BIG"), ("FOREIGN", "orders"), ("FOREIGN", "BIG")];
         assert_eq!(
             calls.map(|(query, topic)| lineage.call_access(Some(query), Some(topic))),
-            [CallAccess::Allowed, CallAccess::Allowed, CallAccess::Unrelated]
+            [CallAccess::Allowed, CallAccess::ByOffset, CallAccess::Unrelated]
         );
     }
 

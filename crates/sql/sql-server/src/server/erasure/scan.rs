@@ -109,10 +109,7 @@ impl Findings {
         // Model calls outlive the query that has made them.
         if describe(engine, MODEL_CALLS).await?.is_some() {
             add_erased_sources(engine, &mut sources, &request.topics).await?;
-            let topics = engine.admin().list_topics().await;
-            let topics = topics.map_err(|error| ApiError::of_kafka("list the topics", &error))?;
-            let topics = topics.iter().map(|topic| topic.name.to_string()).collect();
-            let calls = CallSearch { lineage, service: &engine.config().service_id, sources, topics };
+            let calls = CallSearch::new(engine, lineage, sources).await?;
             findings.search(engine, MODEL_CALLS, &Content::ModelCalls(calls), search).await?;
         }
 

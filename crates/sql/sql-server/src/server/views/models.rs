@@ -46,6 +46,7 @@ pub(super) async fn call(engine: &Engine, rights: &Rights, body: &Value) -> Resu
         service: engine.config().service_id.clone(),
         query,
         topic: None,
+        topic_id: None,
         partition: -1,
         hides_texts: true,
     });

@@ -71,6 +71,7 @@ async fn answers(
         service: job.service.clone(),
         query: job.query_id.clone(),
         topic: None,
+        topic_id: None,
         partition: task,
         hides_texts: true,
     });
