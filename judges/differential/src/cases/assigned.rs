@@ -202,6 +202,8 @@ fn share_offsets(play: &mut Play<'_, '_>) -> anyhow::Result<()> {
     play.ask(ShareGroupDescribe, json!({ "groupIds": ["new@"] }))?;
     let without_partitions = ["t@", "none@"].map(|topic| json!({ "topicName": topic, "partitions": [] }));
     play.ask(AlterShareGroupOffsets, json!({ "groupId": "new@", "topics": without_partitions }))?;
+    // Neither request finds offsets, so the first must leave no trace for the second.
+    play.ask(DeleteShareGroupOffsets, delete("new@"))?;
     play.ask(DeleteShareGroupOffsets, delete("new@"))?;
     play.ask(DescribeShareGroupOffsets, describe("new@", &Value::Null))?;
     play.ask(DeleteGroups, json!({ "groupsNames": ["new@"] }))?;

@@ -77,7 +77,9 @@ impl ShareStates {
     /// The states of these partitions are initialized.
     pub(crate) fn end_initializing(&mut self, cluster: &dyn ClusterView, partitions: &Partitions) {
         self.abandon_initializing(partitions);
-        for (topic, partitions) in partitions {
+
+        // A request may name a topic without any partition that exists. The group then has no offsets of it.
+        for (topic, partitions) in partitions.iter().filter(|(_, partitions)| !partitions.is_empty()) {
             add(&mut self.initialized, cluster, *topic, partitions);
         }
     }
@@ -190,4 +192,28 @@ fn add(
         || cluster.topic_by_id(topic).map_or(KafkaString::from_static(UNKNOWN_NAME), |topic| topic.name);
     let new = || TopicStates { name: name(), partitions: BTreeSet::new(), since: Timestamp(0) };
     states.entry(topic).or_insert_with(new).partitions.extend(partitions);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cluster::{ConsumerGroupTiming, FixedCluster};
+
+    #[test]
+    fn topic_without_partitions_has_no_states_to_delete() {
+        let topics = [Uuid([1; 16]), Uuid([2; 16])];
+        let partitions = Partitions::from([(topics[0], [0].into()), (topics[1], BTreeSet::new())]);
+        let timing = ConsumerGroupTiming {
+            session_timeout_ms: 1,
+            heartbeat_interval_ms: 1,
+            assignment_interval_ms: 0,
+        };
+        let cluster = FixedCluster::new(timing);
+        let mut states = ShareStates::default();
+
+        states.begin_initializing(&cluster, &partitions);
+        states.end_initializing(&cluster, &partitions);
+
+        assert_eq!(topics.map(|topic| states.can_delete(topic)), [true, false]);
+    }
 }
