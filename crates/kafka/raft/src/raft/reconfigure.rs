@@ -16,6 +16,7 @@ use super::{Raft, RequestContext, error_of};
 use crate::KRAFT_VERSION_MAX;
 use crate::leader::{VoterChange, VoterChangeKind};
 use crate::message::{Request, RequestId, Response};
+use crate::peers::Readiness;
 use crate::state::State;
 use crate::voters::{Endpoint, Endpoints, ReplicaKey, VoterNode, VoterSet};
 
@@ -347,20 +348,30 @@ impl Raft {
         } else {
             None
         };
-        let is_sent = match request {
-            Some(request) => {
-                let (is_sent, again_at) = self.send(now, leader, |_| request);
-                self.wake_at(again_at);
-                is_sent
-            }
-            None => false,
+        let Some(request) = request else {
+            self.postpone_membership(now);
+            return false;
         };
-        let update_voter_at = Timestamp(now.0 + self.options.timeouts.fetch_ms);
+
+        // A fetch is in flight almost all the time, so the request stays due until its response has arrived.
+        if self.peers.readiness(leader.id, now, &self.options.timeouts) != Readiness::Ready {
+            return false;
+        }
+
+        // If the leader does not respond, the next request must be a fetch, which looks for another leader.
+        let (_, timeout_at) = self.send(now, leader, |_| request);
+        self.wake_at(timeout_at);
+        self.postpone_membership(timeout_at);
+        true
+    }
+
+    /// Leaves the connection to fetches for one fetch timeout after `from`.
+    fn postpone_membership(&mut self, from: Timestamp) {
+        let update_voter_at = Timestamp(from.0 + self.options.timeouts.fetch_ms);
         if let State::Follower(state) = &mut self.state {
             state.update_voter_at = update_voter_at;
         }
         self.wake_at(update_voter_at);
-        is_sent
     }
 
     /// `ottla recover quorum` makes static voters dynamic, and leaps to a high epoch. Their files, which may be read-only, still say
@@ -413,6 +424,7 @@ impl Raft {
         if is_settled {
             self.leader_answered(now);
         }
+        self.postpone_membership(now);
         is_settled || self.unexpected(node, error)
     }
 }

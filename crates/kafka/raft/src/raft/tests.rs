@@ -191,6 +191,43 @@ fn follower_begins_an_election_when_its_leader_returns_with_an_older_epoch() {
     assert_eq!(raft.state_name(), StateName::Prospective);
 }
 
+/// The kinds of the requests that a follower sends to its leader until a time. The leader answers only fetches, and holds
+/// each for `fetch_wait_ms`.
+fn requests_of_follower(fetch_wait_ms: i64, until_ms: i64) -> Vec<&'static str> {
+    let mut raft = synced(follower(1));
+    let mut requests = Vec::new();
+    let mut held = None;
+    for now in (0..until_ms).map(Timestamp) {
+        if let Some((_, id)) = held.take_if(|(due, _)| *due == now.0) {
+            let mut partition = PartitionData { high_watermark: 1, ..PartitionData::default() };
+            (partition.current_leader.leader_id, partition.current_leader.leader_epoch) = (1, 5);
+            let topic = FetchableTopicResponse { partitions: vec![partition], ..Default::default() };
+            let response = FetchResponse { responses: vec![topic], ..Default::default() };
+            raft.handle_response(now, 1, id, Response::Fetch(response));
+        }
+        if raft.poll_timeout().is_some_and(|due| due <= now) {
+            raft.handle_timeout(now);
+        }
+
+        for output in outputs(&mut raft) {
+            match output {
+                Output::Send { id, request: Request::Fetch(_), .. } => {
+                    held = Some((now.0 + fetch_wait_ms, id));
+                    requests.push("fetch");
+                }
+                Output::Send { request: Request::UpdateVoter(_), .. } => requests.push("update"),
+                _ => {}
+            }
+        }
+    }
+    requests
+}
+
+#[test]
+fn change_of_membership_is_sent_after_the_fetch_that_has_delayed_it() {
+    assert_eq!(requests_of_follower(700, 2500), ["fetch", "fetch", "fetch", "update"]);
+}
+
 /// A restarted voter that knew a second batch, with this record, to be committed.
 fn restored_with(record: &MetadataRecord) -> Raft {
     let (mut value, mut batch) = (bytes::BytesMut::new(), Vec::new());
