@@ -6,6 +6,7 @@ import json
 import os
 import random
 import re
+import signal
 import ssl
 import sys
 import threading
@@ -21,7 +22,7 @@ from checking import until
 from confluent_kafka import Producer
 from confluent_kafka.admin import AclBinding, AclBindingFilter, AdminClient, NewTopic, ScramCredentialInfo, ScramMechanism, UserScramCredentialUpsertion
 from machines import run, tell
-from secured_cluster import CA, NODES, Cluster, broker_port, client_settings, https
+from secured_cluster import CA, NODES, Cluster, basic, broker_port, client_settings, https
 
 KILLS = 8 if sys.argv[3] == "full" else 2
 SEED = int(os.environ.get("SEED", random.randrange(1 << 32)))
@@ -164,6 +165,22 @@ def single_changes(cluster: Cluster) -> Iterator[str]:
     wait_for_events([*names, "single.1", "user=single", "single.group", "single.3"])
 
 
+def stop_during_a_write(cluster: Cluster) -> Iterator[str]:
+    yield "a node that stops while it waits for the acknowledgement of an event writes the event once"
+    stopping, paused = cluster.processes[1], cluster.processes[2]
+    paused.send_signal(signal.SIGSTOP)
+    assert https(basic("stranger", "wrong"), 8081, "/subjects", node=1)[0] == 401
+    time.sleep(0.3)
+    stopping.terminate()
+    time.sleep(0.3)
+    paused.send_signal(signal.SIGCONT)
+    stopping.wait()
+    cluster.start(1)
+
+    events = [event for event in cluster.events() if "stranger" in json.dumps(event)]
+    assert len(events) == 1, events
+
+
 def interrupted_registrations(cluster: Cluster) -> Iterator[str]:
     yield "a schema keeps its id although the client before it has left in the middle of its registration"
 
@@ -199,6 +216,7 @@ def story(work: Path) -> Iterator[str]:
     kinds = kinds_of(cluster, AdminClient(client_settings("SCRAM-SHA-512", "admin", cluster.password)))
 
     yield from single_changes(cluster)
+    yield from stop_during_a_write(cluster)
     yield from interrupted_registrations(cluster)
 
     yield f"objects of six kinds change during {KILLS} kills of one, two or all nodes (SEED={SEED})"

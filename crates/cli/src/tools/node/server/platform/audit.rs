@@ -1,5 +1,6 @@
 //! Writes the node's logins, denials and reads to the audit log, whose topic it creates: `ottla.audit.enable`.
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -9,7 +10,7 @@ use ottla_client::admin::{
     AlterConfigsOptions, AlterOperation, ConfigChange, ConfigResource, ConfigResourceType,
     CreateTopicsOptions, DescribeConfigsOptions, NewTopic,
 };
-use ottla_client::producer::{Producer, ProducerRecord};
+use ottla_client::producer::{Delivery, Producer, ProducerRecord};
 use ottla_config::ServerConfig;
 use ottla_record::Timestamp;
 use ottla_security::AUDIT_TOPIC;
@@ -31,6 +32,8 @@ pub(super) struct AuditWriter {
     config: ServerConfig,
     /// None until the topic exists.
     producer: Option<Producer>,
+    /// The oldest unwritten entries, which the producer already has. A stop interrupts the wait for them, and must not send them again.
+    in_flight: VecDeque<Delivery>,
     /// With the number of an entry, it is the entry's id. A reader tells by that one which was written twice.
     run: String,
     written: usize,
@@ -49,6 +52,7 @@ impl AuditWriter {
             cluster_id: broker.cluster_id.to_string(),
             config: config.clone(),
             producer: None,
+            in_flight: VecDeque::new(),
             run: random_text::<8>(),
             written: 0,
             problem: None,
@@ -72,6 +76,7 @@ impl AuditWriter {
                         );
                     }
                     (self.problem, self.producer) = (Some(problem), None);
+                    self.in_flight.clear();
                     sleep(RETRY).await;
                 }
             }
@@ -116,20 +121,18 @@ impl AuditWriter {
             }
         };
         while let records @ [_, ..] = &self.records()[..] {
-            let mut sent = Vec::new();
-            for (time, record) in records {
-                sent.push(
-                    producer
-                        .send(&ProducerRecord {
-                            timestamp: Some(*time),
-                            ..ProducerRecord::value(AUDIT_TOPIC, record.as_bytes())
-                        })
-                        .await
-                        .map_err(|error| error.to_string())?,
-                );
+            for (time, record) in records.iter().skip(self.in_flight.len()) {
+                let record = ProducerRecord {
+                    timestamp: Some(*time),
+                    ..ProducerRecord::value(AUDIT_TOPIC, record.as_bytes())
+                };
+                let delivery = producer.send(&record).await.map_err(|error| error.to_string())?;
+                self.in_flight.push_back(delivery);
             }
-            for delivery in sent {
+
+            while let Some(delivery) = self.in_flight.front() {
                 delivery.done().await.map_err(|error| error.to_string())?;
+                self.in_flight.pop_front();
                 self.pass(1);
             }
         }
