@@ -12,6 +12,7 @@ import pyarrow
 import sqlglot
 from fakesnow.dbapi import FakeSnowflakeConnection
 from fakesnow.engine import FakeSnow
+from fakesnow.backend import decode_ident, encode_ident
 from snowflake.connector.errors import Error as SnowflakeError
 from sqlglot.tokens import TokenType
 
@@ -101,7 +102,7 @@ class Tables:
         query = "select table_name from duckdb_tables() where database_name = ? and schema_name = ?"
         with self.lock:
             if self.known_names is None:
-                self.known_names = [name for (name,) in self.duck.execute(query, [DATABASE, SCHEMA]).fetchall()]
+                self.known_names = [decode_ident(name) for (name,) in self.duck.execute(query, [DATABASE, SCHEMA]).fetchall()]
             return self.known_names
 
     def load(self, table: str, lines: list[bytes]) -> list[str]:
@@ -116,13 +117,13 @@ class Tables:
             values = ", ".join(f"unhex(c{place})" if kind.startswith("BINARY") else f"c{place}" for place, (_, kind, _) in enumerate(columns))
             texts = {f"c{place}": pyarrow.array([row[place] for row in rows], pyarrow.string()) for place in range(len(columns))}
             self.duck.register("streamed", pyarrow.table(texts))
-            self.duck.execute(f"insert into {quoted(table)} select {values} from streamed")
+            self.duck.execute(f"insert into {stored(table)} select {values} from streamed")
             self.duck.unregister("streamed")
             return errors
 
     def counts(self) -> dict[str, int]:
         with self.lock:
-            return {table: self.duck.execute(f"select count(*) from {quoted(table)}").fetchone()[0] for table in self.names()}
+            return {table: self.duck.execute(f"select count(*) from {stored(table)}").fetchone()[0] for table in self.names()}
 
     def dump(self) -> dict[str, Table]:
         def read(table: str) -> Table:
@@ -130,8 +131,8 @@ class Tables:
             # Python has no dates before the year 1.
             forms = {"TIMESTAMP_TZ": "{}::timestamp::text", "TIMESTAMP_NTZ": "{}::text", "DATE": "{}::text"}
             forms["VARIANT"] = f"""regexp_replace({{}}, '"{NUMBER_MARK}([^"]*)"', '\\1', 'g')"""
-            values = ", ".join(forms.get(kind.split("(")[0], "{}").format(quoted(name)) for name, kind, _ in columns)
-            return [name for name, _, _ in columns], self.duck.execute(f"select {values} from {quoted(table)}").fetchall()
+            values = ", ".join(forms.get(kind.split("(")[0], "{}").format(stored(name)) for name, kind, _ in columns)
+            return [name for name, _, _ in columns], self.duck.execute(f"select {values} from {stored(table)}").fetchall()
 
         with self.lock:
             return {table: read(table) for table in self.names()}
@@ -145,6 +146,11 @@ def split(text: str) -> list[str]:
 
 def quoted(name: str) -> str:
     return '"' + name.replace('"', '""') + '"'
+
+
+def stored(name: str) -> str:
+    """The quoted name for statements that go to DuckDB directly. DuckDB ignores case, so fakesnow encodes lowercase letters."""
+    return quoted(encode_ident(name))
 
 
 def cast_row(line: bytes, columns: list[tuple[str, str, bool]]) -> list[str | None]:
