@@ -22,6 +22,9 @@ use crate::server::views::topic_settings;
 const REMEDY: &str =
     "search for the person's other identifiers with --text, and use AUDIT='hashes' to store no texts";
 
+const NOT_PERMITTED: &str = "they belong to dropped queries, pull or push queries, or queries that you lack permissions for; \
+                             searching their texts requires READ and DELETE on _ottla_model_calls";
+
 /// The record that caused a call.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Cause {
@@ -79,11 +82,7 @@ impl<'a> CallSearch<'a> {
         let access = self.lineage.call_access(query, topic);
         match access {
             CallAccess::Allowed | CallAccess::ByOffset => {}
-            CallAccess::Denied if has_texts => {
-                return Verdict::Doubt(
-                    "they have no source topic; searching them requires READ and DELETE on the topic itself",
-                );
-            }
+            CallAccess::Denied if has_texts => return Verdict::Doubt(NOT_PERMITTED),
             CallAccess::Denied | CallAccess::Unrelated => return Verdict::Other,
         }
 
@@ -106,6 +105,8 @@ impl<'a> CallSearch<'a> {
         // The text of a pull query comes from its statement, not from a record.
         let is_pull_query = partition.is_some_and(|partition| partition < 0);
         match place {
+            // The note must not depend on the texts, or it would reveal them.
+            _ if has_texts && access == CallAccess::ByOffset => Verdict::Doubt(NOT_PERMITTED),
             _ if !has_texts || is_pull_query => Verdict::Other,
             None => Verdict::DependsOn(
                 call["topic"].as_str().map_or(Cause::Unknown, |topic| Cause::Deleted(topic.to_owned())),
@@ -243,9 +244,7 @@ mod tests {
             |query: &str| json!({ "query": query, "partition": 0, "offset": 7, "question": "A review" });
         assert_eq!(verdict(&call("VISITS")), Verdict::DependsOn(Cause::Unknown));
         assert_eq!(verdict(&call("OTHER")), Verdict::Other);
-        assert!(
-            matches!(verdict(&call("GONE")), Verdict::Doubt(reason) if reason.contains("READ and DELETE"))
-        );
+        assert!(matches!(verdict(&call("GONE")), Verdict::Doubt(reason) if reason.contains(MODEL_CALLS)));
     }
 
     #[test]
@@ -264,6 +263,17 @@ mod tests {
         };
         assert_eq!(call(7, "A review"), Verdict::Erase);
         assert_eq!(call(8, "ann@example.com"), call(8, "A review"));
+    }
+
+    #[test]
+    fn texts_that_the_caller_may_not_search_are_reported() {
+        let call = |question: Option<&str>| {
+            verdict(
+                &json!({ "query": "FOREIGN", "topic": "orders", "partition": 0, "offset": 8, "question": question }),
+            )
+        };
+        assert!(matches!(call(Some("A review")), Verdict::Doubt(reason) if reason.contains(MODEL_CALLS)));
+        assert_eq!(call(None), Verdict::Other);
     }
 
     #[test]
