@@ -1,6 +1,6 @@
 //! Reads all topics of a cluster with one process, which needs some of them to exist.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 use std::io;
 use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -88,7 +88,13 @@ impl Reader {
 }
 
 fn collect(lines: impl Iterator<Item = io::Result<String>>, read: &Mutex<Read>) {
+    let mut seen = HashSet::new();
     for line in lines.map_while(Result::ok) {
+        // Each new topic rebalances the group, after which kcat may print records again.
+        if !seen.insert(position(&line).to_owned()) {
+            continue;
+        }
+
         // It is the first field.
         let topic = line.split('"').nth(3).unwrap_or_default().to_owned();
         let mut read = read.lock().unwrap_or_else(PoisonError::into_inner);
@@ -97,6 +103,11 @@ fn collect(lines: impl Iterator<Item = io::Result<String>>, read: &Mutex<Read>) 
         }
         read.topics.entry(topic).or_default().push(line);
     }
+}
+
+/// The topic, partition and offset with which a line starts.
+fn position(line: &str) -> &str {
+    line.split_once(r#","tstype":"#).map_or(line, |(position, _)| position)
 }
 
 /// A record as a tree with the fields `key`, `value` and `headers`. Key and value have a `payload`, also without schemas.
@@ -114,4 +125,21 @@ pub(super) fn tree(line: &str) -> anyhow::Result<Value> {
         .map(|header| (header[0].as_str().unwrap_or_default().to_owned(), header[1].clone()))
         .collect();
     Ok(json!({"key": parsed("key")?, "value": parsed("payload")?, "headers": headers}))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn record_counts_once_for_each_offset() {
+        let line = |offset: i64| {
+            format!(r#"{{"topic":"t_1","partition":0,"offset":{offset},"tstype":"create","payload":"a"}}"#)
+        };
+        let read = Mutex::new(Read { topics: Topics::new(), last: Instant::now() });
+
+        collect([0, 1, 0, 1, 2].map(line).into_iter().map(Ok), &read);
+
+        assert_eq!(read.into_inner().unwrap().topics["t_1"], [0, 1, 2].map(line));
+    }
 }
