@@ -49,11 +49,13 @@ pub(super) fn check(bed: &TestBed, report: &mut Report, kind: Kind) -> anyhow::R
 }
 
 /// The values of records, each on a line behind its headers and a tab. A new column with a default makes our connector send the
-/// table's rows again, with a header by which consumers skip them.
+/// table's rows again, with a header by which consumers skip them. If a move interrupts that snapshot, Debezium keeps the request but
+/// not our notes about it, so our connector later marks the rows as an overlap.
 fn without_marked_rows(records: &str) -> String {
     let records = records.lines().filter_map(|line| line.split_once('\t'));
-    let changes = records
-        .filter(|(headers, value)| !(headers.contains("__ottla.repeat=") && value.contains(r#""op":"r""#)));
+    let is_marked =
+        |headers: &str| headers.contains("__ottla.repeat=") || headers.contains("__ottla.overlap=");
+    let changes = records.filter(|(headers, value)| !(is_marked(headers) && value.contains(r#""op":"r""#)));
     changes.flat_map(|(_, value)| [value, "\n"]).collect()
 }
 
