@@ -17,7 +17,7 @@ mod engines;
 mod events;
 mod failover;
 mod features;
-mod first_applications;
+pub(crate) mod first_applications;
 mod flights;
 mod forget;
 mod groups;
@@ -65,7 +65,7 @@ mod zones;
 
 use crate::report::Report;
 use crate::schedule::Entry;
-use crate::schedule::Need::{self, Java, KafkaJs, Kcat, Network, Python};
+use crate::schedule::Need::{self, FirstApplications, Java, KafkaJs, Kcat, Network, Python};
 use crate::schedule::When::{self, Changed, Full, Gate, Long};
 use crate::schedule::Wing::{
     Base, Cli, Connect, Data, Kafka, Node, Operations, Packaging, Protocol, Services, Sql, Storage,
@@ -108,7 +108,7 @@ pub(crate) const SCENARIOS: &[Entry] = &[
     entry(questions::VIEWS, Gate, &[], 70),
     entry(connectors::SCENARIO, Gate, &[Kcat], 30),
     entry(recipes::SCENARIO, Gate, &[], 90),
-    entry(first_applications::SCENARIO, Gate, &[], 120),
+    entry(first_applications::SCENARIO, Gate, &[FirstApplications], 120),
     entry(releases::RECORDED, Gate, &[], 180),
     entry(registries::SCENARIO, Gate, &[], 10),
     entry(mqtt::SCENARIO, Gate, &[Python, Kcat], 20),

@@ -52,6 +52,8 @@ pub(crate) enum Need {
     Python,
     Kcat,
     KafkaJs,
+    /// The compiled libraries of the programs in `docs/start`.
+    FirstApplications,
     /// The machine's network instead of one of its own, since a tested server downloads.
     Network,
 }

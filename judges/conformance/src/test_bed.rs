@@ -11,6 +11,7 @@ use ottla_rival::{Kafka, Machine, Node, Pair, Product, Release};
 use crate::Options;
 use crate::clients::{self, Kcat};
 use crate::process::{TIMEOUT, execute};
+use crate::scenarios::first_applications;
 use crate::schedule::{Entry, Need};
 use crate::slice::Slice;
 
@@ -77,6 +78,9 @@ pub(crate) fn install(options: &Options, entries: &[&Entry]) -> anyhow::Result<(
     }
     if needs(Need::KafkaJs) {
         clients::kafkajs(work)?;
+    }
+    if needs(Need::FirstApplications) {
+        first_applications::compile_libraries(work, options.test.as_deref())?;
     }
     Ok(())
 }

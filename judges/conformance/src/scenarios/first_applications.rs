@@ -29,6 +29,9 @@ const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../..");
 const PAGES: [(&str, &str); 5] =
     [("java", "maven"), ("python", "pip"), ("go", "go"), ("javascript", "npm"), ("rust", "cargo")];
 
+/// The pages whose first build takes minutes, because it compiles their libraries.
+const COMPILED: [&str; 2] = ["go", "rust"];
+
 const BUILD_TIMEOUT: Duration = Duration::from_secs(1200);
 
 /// What the blocks of a page contain.
@@ -61,12 +64,26 @@ impl Page {
     }
 }
 
+/// Fills the compilers' caches before any scenario starts. Ottla runs queries at the lowest priority, so a long compilation would starve
+/// the queries of the other scenarios.
+pub(crate) fn compile_libraries(shared: &Path, only: Option<&str>) -> anyhow::Result<()> {
+    for (name, installer) in selected_pages(only).filter(|(name, _)| COMPILED.contains(name)) {
+        let dir = shared.join("first-application-sources").join(name);
+        renew(&dir)?;
+        build(&Page::read(name)?, installer, &dir, shared)?;
+    }
+    Ok(())
+}
+
+fn selected_pages(only: Option<&str>) -> impl Iterator<Item = (&'static str, &'static str)> {
+    PAGES.into_iter().filter(move |(name, _)| only.is_none_or(|only| name.contains(only)))
+}
+
 fn run(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
     ensure_free_ports()?;
 
     let path = path_with_ottla(&bed.pair.ottla, &bed.work().join("bin"))?;
-    let chosen = PAGES.iter().filter(|(name, _)| bed.only.as_ref().is_none_or(|only| name.contains(only)));
-    for (name, installer) in chosen {
+    for (name, installer) in selected_pages(bed.only.as_deref()) {
         report.check(name, || {
             let terminal = Terminal { dir: bed.work().join(name), path: path.clone(), patience: PATIENCE };
             renew(&terminal.dir)?;
@@ -77,34 +94,22 @@ fn run(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
 }
 
 fn follow_page(bed: &TestBed, terminal: &Terminal, page: &Page, installer: &str) -> anyhow::Result<()> {
-    let [build, start, produce, consume] = page.commands.as_slice() else {
+    let [_, start, produce, consume] = page.commands.as_slice() else {
         bail!("the page has {} blocks of commands", page.commands.len());
     };
-
-    // Installers and `cargo run` need the user's environment.
-    let shell = |script: &str, is_online: bool| {
-        let mut shell = if is_online { install::online("bash") } else { Command::new("bash") };
-        shell.args(["-e", "-c", script]).current_dir(&terminal.dir).env("PATH", &terminal.path);
-        shell
-            .env("XDG_CONFIG_HOME", &terminal.dir)
-            .env_remove("OTTLA_PROFILE")
-            .env("GOFLAGS", "-buildvcs=false");
-        shell.env("CARGO_TARGET_DIR", bed.shared.join("first-application"));
-        shell.env("CARGO_PROFILE_DEV_DEBUG", "false").env("CARGO_INCREMENTAL", "0");
-        shell.env_remove("RUSTC_WORKSPACE_WRAPPER");
+    let shell = |script: &str| {
+        let mut shell = bash(Command::new("bash"), script, &terminal.dir, &bed.shared);
+        shell.env("PATH", &terminal.path);
         shell
     };
 
-    write_files(page, &terminal.dir)?;
-    let lock = install::lock(installer)?;
-    execute(shell(build, true), "", BUILD_TIMEOUT)?.ok()?;
-    drop(lock);
+    build(page, installer, &terminal.dir, &bed.shared)?;
 
     let _node = terminal.start_node(start)?;
-    execute(shell(produce, false), "", PATIENCE)?.ok()?;
+    execute(shell(produce), "", PATIENCE)?.ok()?;
 
     let errors = terminal.dir.join("consumer.log");
-    let mut consumer = follow(&shell(&format!("exec {consume}"), false), PATIENCE, &errors)?;
+    let mut consumer = follow(&shell(&format!("exec {consume}")), PATIENCE, &errors)?;
     for expected in page.output.lines() {
         let line = consumer.lines.next().transpose()?;
         ensure!(
@@ -116,6 +121,25 @@ fn follow_page(bed: &TestBed, terminal: &Terminal, page: &Page, installer: &str)
 
     check_next_steps(terminal)?;
     consumer.process.kill()
+}
+
+/// Writes the files of a page, and runs its first block of commands.
+fn build(page: &Page, installer: &str, dir: &Path, shared: &Path) -> anyhow::Result<()> {
+    let script = page.commands.first().context("the page has no commands")?;
+    write_files(page, dir)?;
+
+    let _lock = install::lock(installer)?;
+    execute(bash(install::online("bash"), script, dir, shared), "", BUILD_TIMEOUT)?.ok().map(drop)
+}
+
+/// Installers and `cargo run` need the user's environment, so the shell keeps it.
+fn bash(mut shell: Command, script: &str, dir: &Path, shared: &Path) -> Command {
+    shell.args(["-e", "-c", script]).current_dir(dir);
+    shell.env("XDG_CONFIG_HOME", dir).env_remove("OTTLA_PROFILE").env("GOFLAGS", "-buildvcs=false");
+    shell.env("CARGO_TARGET_DIR", shared.join("first-application"));
+    shell.env("CARGO_PROFILE_DEV_DEBUG", "false").env("CARGO_INCREMENTAL", "0");
+    shell.env_remove("RUSTC_WORKSPACE_WRAPPER");
+    shell
 }
 
 fn write_files(page: &Page, dir: &Path) -> anyhow::Result<()> {
