@@ -89,7 +89,7 @@ const GATE: &[Step] = &[
     // Before the next two, which would both download Kafka's jars.
     downloading("clients", |_| conformance::judge(For::Ci, &["--quick", "--gate", "--prepare"])),
     downloading("differential", |_| differential::compare(For::Ci, &["--quick"])),
-    downloading("conformance", |_| conformance::judge(For::Ci, &["--quick", "--gate", JOBS])),
+    downloading("conformance", |_| conformance::judge(For::Ci, &["--quick", "--gate", JOBS, LIMIT])),
     downloading("company", |_| company::judge(For::Ci, &["--quick"])),
     downloading("wings", changed_wings),
 ];
@@ -99,6 +99,10 @@ const IN_BACKGROUND: [&str; 2] = ["sim", "differential"];
 
 /// Most scenarios wait more than they compute.
 const JOBS: &str = "--jobs=4";
+
+/// The seconds after which a scenario counts as hung. Queries run at the lowest priority, so a scenario with many of them lasts as long
+/// as all others together, which is up to 20 minutes on two slow cores.
+const LIMIT: &str = "--limit=2400";
 
 pub(crate) fn run(options: &Options) -> anyhow::Result<()> {
     if options.long || options.due || options.status {
@@ -183,7 +187,7 @@ fn changed_wings(options: &Options) -> anyhow::Result<()> {
     };
     let wings = Changes::since(commit)?.wings();
     if !wings.is_empty() {
-        conformance::judge(For::Ci, &["--quick", JOBS, "--wings", &wings.join(",")])?;
+        conformance::judge(For::Ci, &["--quick", JOBS, LIMIT, "--wings", &wings.join(",")])?;
     }
     if wings.contains(&"packaging") {
         package::smoke(&programs::ottla(For::Ci)?)?;
