@@ -1,6 +1,6 @@
 //! A share group whose worker rejects some jobs, which become dead letters.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use ottla_client::share_consumer::{AcknowledgeType, ShareConsumer, ShareConsumerConfig};
 
@@ -13,8 +13,11 @@ use crate::verdict::Finding;
 const NAME: &str = "jobs";
 const LETTERS: &str = "dlq.jobs";
 
-/// A worker leaves after so many polls of half a second without a job.
-const EMPTY_POLLS_MAX: usize = 6;
+const POLL_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// How long a worker stays while work remains. Each worker logs in to three nodes and joins the group before its first fetch, which takes
+/// up to ten seconds on a busy machine.
+const WORKER_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(super) const DEPARTMENT: Department =
     Department { topics: &[Topic::new(NAME, &[])], open, ..Department::new(NAME, check) };
@@ -35,11 +38,15 @@ fn is_rejected(id: u64) -> bool {
 }
 
 fn check(firm: &mut Firm) -> anyhow::Result<Vec<Finding>> {
-    // A job whose rejection was lost comes again.
-    if !undone(firm).is_empty() || letters(firm)?.iter().any(|finding| finding.is_lag) {
-        block_on(work(firm))?;
+    if has_work(firm)? {
+        work(firm)?;
     }
     Ok([undone(firm), orders::stored(firm, &[NAME])?, letters(firm)?].concat())
+}
+
+/// A missing dead letter counts as work, because a job whose rejection was lost is delivered again.
+fn has_work(firm: &Firm) -> anyhow::Result<bool> {
+    Ok(!undone(firm).is_empty() || letters(firm)?.iter().any(|finding| finding.is_lag))
 }
 
 fn letters(firm: &Firm) -> anyhow::Result<Vec<Finding>> {
@@ -53,15 +60,15 @@ fn undone(firm: &Firm) -> Vec<Finding> {
     firm.model.compare("the share group", done, firm.model.of(NAME).map(|job| (job, job.delivered(NAME))))
 }
 
-async fn work(firm: &mut Firm) -> anyhow::Result<()> {
+fn work(firm: &mut Firm) -> anyhow::Result<()> {
     let own =
         [("group.id", "workers"), ("share.acknowledgement.mode", "explicit"), ("fetch.max.wait.ms", "100")];
     let mut worker = ShareConsumer::new(ShareConsumerConfig::new(settings(firm.main.site, &own))?);
     worker.subscribe([NAME])?;
-    let mut empty_polls = 0;
-    while empty_polls < EMPTY_POLLS_MAX {
-        let jobs = worker.poll(Duration::from_millis(500)).await?;
-        empty_polls += usize::from(jobs.is_empty());
+
+    let start = Instant::now();
+    while start.elapsed() < WORKER_TIMEOUT && has_work(firm)? {
+        let jobs = block_on(worker.poll(POLL_TIMEOUT))?;
         for job in jobs.iter() {
             let id = number(&text(job.value()), "id");
             let decision =
@@ -69,11 +76,9 @@ async fn work(firm: &mut Firm) -> anyhow::Result<()> {
             worker.acknowledge(&job, decision)?;
             firm.received.entry(NAME).or_default().extend(id);
         }
-        worker.commit().await?;
-        if !jobs.is_empty() && undone(firm).is_empty() {
-            break;
-        }
+        block_on(worker.commit())?;
     }
-    worker.close().await?;
+
+    block_on(worker.close())?;
     Ok(())
 }
