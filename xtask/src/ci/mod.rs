@@ -90,7 +90,7 @@ const GATE: &[Step] = &[
     downloading("clients", |_| conformance::judge(For::Ci, &["--quick", "--gate", "--prepare"])),
     downloading("differential", |_| differential::compare(For::Ci, &["--quick"])),
     downloading("conformance", |_| conformance::judge(For::Ci, &["--quick", "--gate", JOBS, LIMIT])),
-    downloading("company", |_| company::judge(For::Ci, &["--quick"])),
+    downloading("company", |_| company::judge(For::Ci, &["--quick", ONE_COMPANY])),
     downloading("wings", changed_wings),
 ];
 
@@ -99,6 +99,9 @@ const IN_BACKGROUND: [&str; 2] = ["sim", "differential"];
 
 /// Most scenarios wait more than they compute.
 const JOBS: &str = "--jobs=4";
+
+/// The idle queries of two unoptimised companies can take a whole core, and logins then exceed their time limits.
+const ONE_COMPANY: &str = "--jobs=1";
 
 /// The seconds after which a scenario counts as hung. Queries run at the lowest priority, so a scenario with many of them lasts as long
 /// as all others together, which is up to 20 minutes on two slow cores.
