@@ -123,7 +123,8 @@ class Tables:
 
     def counts(self) -> dict[str, int]:
         with self.lock:
-            return {table: self.duck.execute(f"select count(*) from {stored(table)}").fetchone()[0] for table in self.names()}
+            # After fetchone(), the result stays open, and DuckDB refuses fakesnow's next statement on this connection.
+            return {table: self.duck.execute(f"select count(*) from {stored(table)}").fetchall()[0][0] for table in self.names()}
 
     def dump(self) -> dict[str, Table]:
         def read(table: str) -> Table:
