@@ -154,8 +154,6 @@ impl<'a> Site<'a> {
         connector(&["create", &name, class, &topics].into_iter().chain(settings).collect::<Vec<_>>())?;
         let added = || anyhow::Ok(self.engine.count(topic)? - before);
         while added()? < rows {
-            // Rows that the engine has skipped never arrive.
-            self.check_faults()?;
             ensure!(start.elapsed() < PATIENCE, "{} of {rows} rows arrive within {PATIENCE:?}", added()?);
             thread::sleep(Duration::from_millis(500));
         }
@@ -170,15 +168,9 @@ impl<'a> Site<'a> {
         Ok(peak)
     }
 
-    fn check_faults(&self) -> anyhow::Result<()> {
+    fn finish(self) -> anyhow::Result<()> {
         let faults = self.engine.faults()?;
         ensure!(faults.is_empty(), "{}", faults.join("\n"));
-        Ok(())
-    }
-
-    fn finish(self) -> anyhow::Result<()> {
-        self.check_faults()?;
-
         let dir = self.node.dir().to_owned();
         drop(self);
         Ok(fs::remove_dir_all(dir)?)
