@@ -51,10 +51,10 @@ pub(crate) fn smoke() -> anyhow::Result<()> {
 
 fn simulate<'a>(product: For, arguments: impl IntoIterator<Item = &'a str>) -> anyhow::Result<()> {
     let simulator = programs::release("ottla-sim", product)?;
-    // In the gate it runs beside real clients, which must not wait for it.
+    // In the gate it runs beside real clients, which have the highest nice value and must not wait for it.
     shell::run(
-        Command::new("nice")
-            .args(["-n", "19"])
+        Command::new("chrt")
+            .args(["--idle", "0"])
             .arg(simulator.get_program())
             .args(arguments)
             .current_dir(shell::root()),

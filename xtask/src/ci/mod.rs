@@ -5,6 +5,7 @@ pub(crate) mod long;
 mod test_programs;
 
 use std::path::PathBuf;
+use std::process::{self, Command};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -97,14 +98,16 @@ const GATE: &[Step] = &[
 /// These steps run beside the later ones: the first takes only CPU time that is left over, and the second mostly waits.
 const IN_BACKGROUND: [&str; 2] = ["sim", "differential"];
 
+/// These steps start nodes; see [`equalise_priorities`].
+const WITH_NODES: [&str; 4] = ["differential", "conformance", "company", "wings"];
+
 /// Most scenarios wait more than they compute.
 const JOBS: &str = "--jobs=4";
 
 /// The idle queries of two unoptimised companies can take a whole core, and logins then exceed their time limits.
 const ONE_COMPANY: &str = "--jobs=1";
 
-/// The seconds after which a scenario counts as hung. Queries run at the lowest priority, so a scenario with many of them lasts as long
-/// as all others together, which is up to 20 minutes on two slow cores.
+/// The seconds after which a scenario counts as hung. The longest takes up to 20 minutes on two slow cores.
 const LIMIT: &str = "--limit=2400";
 
 pub(crate) fn run(options: &Options) -> anyhow::Result<()> {
@@ -117,6 +120,9 @@ pub(crate) fn run(options: &Options) -> anyhow::Result<()> {
     thread::scope(|scope| {
         let mut background = Vec::new();
         for step in steps {
+            if WITH_NODES.contains(&step.name) {
+                equalise_priorities();
+            }
             if IN_BACKGROUND.contains(&step.name) {
                 background.push(scope.spawn(|| step.timed(options)));
             } else if ended.push_mut(step.timed(options)).outcome.is_err() {
@@ -130,6 +136,17 @@ pub(crate) fn run(options: &Options) -> anyhow::Result<()> {
         eprintln!("{name:>12} {:7.1}", time.as_secs_f64());
     }
     ended.into_iter().try_for_each(|step| step.outcome)
+}
+
+/// Gives the lowest priority to all programs that the main thread starts from now on.
+///
+/// A node lowers the priority of its queries and gateways. Beside other scenarios at the normal priority, a query would get less than
+/// 1 % of a core, and exceed its time limit.
+fn equalise_priorities() {
+    let mut renice = Command::new("renice");
+    if let Err(error) = shell::output(renice.args(["19", "--pid"]).arg(process::id().to_string())) {
+        eprintln!("queries may time out on a busy machine: {error:#}");
+    }
 }
 
 fn selected(steps: &'static [Step], options: &Options) -> anyhow::Result<Vec<&'static Step>> {
