@@ -17,7 +17,8 @@ from zones_options import Options, print_head, print_row
 from zones_processes import cpu_ticks, until
 
 PARTITIONS = 6
-RECORD_BYTES = 10_000
+# The CPU time grows with the number of requests. With smaller records, 20 clients leave two slow cores no time for uploads.
+RECORD_BYTES = 25_000
 # The two idempotent producers may go directly. The other three must keep each of the zone's brokers above its limit of 400 kB/s.
 BYTES_PER_SECOND = 400e3
 
