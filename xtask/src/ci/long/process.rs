@@ -148,9 +148,15 @@ impl Running<'_> {
     }
 }
 
-/// Whether a build of an earlier release has begun or ended since a time. Each happens once, so a shard that hangs fails in a later run.
+/// Whether a build of an earlier release has begun, continued or ended since a time. Each happens once, so a shard that hangs fails in
+/// a later run.
 fn has_built_release(releases: &Path, since: SystemTime) -> bool {
-    fs::metadata(releases).and_then(|folder| folder.modified()).is_ok_and(|modified| modified > since)
+    let has_changed =
+        |path: &Path| fs::metadata(path).and_then(|file| file.modified()).is_ok_and(|time| time > since);
+
+    // A build that continues changes only the folder of its sources.
+    let mut entries = fs::read_dir(releases).into_iter().flatten().flatten();
+    has_changed(releases) || entries.any(|entry| has_changed(&entry.path()))
 }
 
 /// The note has no text of an error, which would bring the paths of one machine into the ledger.
@@ -192,5 +198,18 @@ mod tests {
         ] {
             assert_eq!(outcome(status, exceeded, output), (verdict, note.to_owned()));
         }
+    }
+
+    #[test]
+    fn continued_build_of_a_release_is_noticed() {
+        let at = |seconds| SystemTime::UNIX_EPOCH + Duration::from_secs(seconds);
+        let releases = tempfile::tempdir().unwrap();
+        let source = releases.path().join("ottla-0123abcd.source");
+        fs::create_dir(&source).unwrap();
+        File::open(releases.path()).unwrap().set_modified(at(10)).unwrap();
+        File::open(&source).unwrap().set_modified(at(30)).unwrap();
+
+        assert!(has_built_release(releases.path(), at(20)));
+        assert!(!has_built_release(releases.path(), at(40)));
     }
 }
