@@ -80,9 +80,13 @@ impl Browser {
         self.ask(&format!("POST /session/{}/{path}", self.session), body)
     }
 
-    /// Opens a URL.
+    /// Opens a URL as soon as its server listens. A node starts its console after its broker.
     pub(crate) fn open(&self, url: &str) -> anyhow::Result<()> {
-        self.command("url", &json!({"url": url})).map(drop)
+        let opened = until(|| match self.command("url", &json!({"url": url})) {
+            Err(error) if format!("{error:#}").contains("ERR_CONNECTION_REFUSED") => Ok(false),
+            outcome => outcome.map(|_| true),
+        });
+        opened.with_context(|| format!("cannot open {url}"))
     }
 
     /// Waits for the link or button with this text and clicks on it.
