@@ -5,7 +5,7 @@ Each fault gets new topics and clients, since a client that has lost its same-zo
 
 import time
 from collections.abc import Iterator
-from dataclasses import astuple, dataclass
+from dataclasses import astuple, dataclass, replace
 
 import zones_history
 from zones_cluster import Cluster
@@ -73,8 +73,9 @@ def check(cluster: Cluster, fault: str) -> list[str]:
         cluster.create_topic(topic, way, PARTITIONS, follower)
         for library in LIBRARIES:
             group = f"shop-{name}-{library}-{GROUP_ENDINGS[way]}"
-            jobs[library, "producer", way] = (topic, Job(library, CLIENT_ZONE, BYTES_PER_SECOND, RECORD_BYTES, trace=True))
-            jobs[library, "consumer", way] = (topic, Job(library, CLIENT_ZONE, group=group, trace=True))
+            job = Job(library, CLIENT_ZONE, trace=True, bootstrap=FAULTS[fault].bootstrap)
+            jobs[library, "producer", way] = (topic, replace(job, bytes_per_second=BYTES_PER_SECOND, size=RECORD_BYTES))
+            jobs[library, "consumer", way] = (topic, replace(job, group=group))
 
     with running(cluster, list(jobs.values())) as started:
         until(lambda: all_progress(started), "all clients to have records of all partitions")

@@ -41,6 +41,10 @@ def host_of(node: int) -> str:
     return address(zone_of(node), 2 + (node - 1) // len(ZONES))
 
 
+def addresses_of(nodes: Iterable[int]) -> str:
+    return ",".join(f"{host_of(node)}:9092" for node in nodes)
+
+
 def folder_of(node: int) -> Path:
     return Path(f"node-{node}")
 
@@ -56,7 +60,7 @@ class Cluster:
         self.programs = programs
         self.layout = layout
         self.ids = range(1, layout.brokers + 1)
-        self.bootstrap = ",".join(f"{host_of(node)}:9092" for node in self.ids)
+        self.bootstrap = addresses_of(self.ids)
         self.authority = zones_security.AUTHORITY if layout.is_secured else ""
         self.nodes: dict[int, Process] = {}
 

@@ -32,6 +32,8 @@ class Fault:
     # Whether the node leads a partition. The errors of a leader make clients refresh their metadata, which hides a silent follower.
     leads: bool = True
     is_planned: bool = False
+    # The clients' bootstrap servers; empty means all brokers.
+    bootstrap: tuple[int, ...] = ()
 
 
 def mount_volumes() -> None:
@@ -113,7 +115,10 @@ FAULTS = {
     "full/leader": Fault(fill_volume, BROKER),
     "full/follower": Fault(fill_volume, BROKER, leads=False),
     "full/separate-metadata": Fault(fill_volume, CONTROLLER, leads=False),
-    "cut/leader": Fault(cut_off, BROKER),
+    # The kafka-go producer takes all its metadata from one random bootstrap server, and a leader that is cut off keeps naming itself.
+    # A random choice would decide which of the two ways stalls, so each choice is a case of its own.
+    "cut/leader": Fault(cut_off, BROKER, bootstrap=tuple(node for node in range(1, LAYOUT.brokers + 1) if node != BROKER)),
+    "cut/bootstrap": Fault(cut_off, BROKER, bootstrap=(BROKER,)),
     "cut/follower": Fault(cut_off, BROKER, leads=False),
     "kill": Fault(kill, CONTROLLER),
     "rolling": Fault(roll, BROKER, is_planned=True),

@@ -19,7 +19,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import NamedTuple
 
-from zones_cluster import Cluster
+from zones_cluster import Cluster, addresses_of
 from zones_processes import SOURCES, start, until
 
 LIBRARIES = ("java", "librdkafka", "franz-go", "sarama", "kafka-go")
@@ -48,6 +48,8 @@ class Job:
     group: str = ""
     # Whether each record is printed. It then has the key LIBRARY:NUMBER, which also spreads the records evenly over the partitions.
     trace: bool = False
+    # The brokers that the client gets as bootstrap servers; empty means all.
+    bootstrap: tuple[int, ...] = ()
 
 
 class Event(NamedTuple):
@@ -75,7 +77,7 @@ class Client:
         }
         arguments = {
             "library": job.library,
-            "servers": cluster.bootstrap,
+            "servers": addresses_of(job.bootstrap or cluster.ids),
             "ca": cluster.authority,
             "topic": topic,
             "group": job.group,
