@@ -38,7 +38,15 @@ def start_store(weed: str) -> Process:
 
     for method, rest in [("PUT", ""), ("PUT", "/probe"), ("DELETE", "/probe")]:
         until(partial(ask_store, method, rest), "the store")
+
+    # After its first volume, a new server pauses for 15 s. Uploads block in that time, and brokers would route around the store.
+    until(lambda: writable_volumes() > 1, "the store's volumes")
     return store
+
+
+def writable_volumes() -> int:
+    layouts = json.loads(http("GET", "http://127.0.0.1:9333/dir/status"))["Topology"]["Layouts"]
+    return sum(len(layout["writables"]) for layout in layouts if layout["collection"] == "logs")
 
 
 def requests() -> Counter[str]:
